@@ -31,6 +31,7 @@ without pagi-membership wasmtime axum pagi-twin pagi-hive pagi-plugin-host
 without pagi-mail wasmtime axum pagi-hive pagi-plugin-host
 without pagi-control libp2p rust-ipfs wasmtime redb
 without pagi-cli libp2p rust-ipfs wasmtime
+without pagi-gateway libp2p rust-ipfs axum pagi-twin
 without pagi-plugin-host libp2p rust-ipfs redb axum
 
 users=$(cargo tree --workspace --edges normal --depth 1 --prefix none --format '{p}' --invert rust-ipfs |

@@ -7,28 +7,19 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{
-    approvals::{Answer, Approval, Approvals},
-    error::ApiError,
-    goal::*,
-    mcp::{AddMcpServer, McpServer},
-    membership::*,
-    messages::*,
-    swarm::*,
-    tools::*,
-    twins::*,
-    work::*,
+    error::ApiError, goal::*, membership::*, messages::*, swarm::*, tools::*, twins::*, work::*,
 };
 
 /// `POST /publish`: an event of the user's own.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct PublishEvent {
-    /// Its id, a UUID; a new one unless given.
+    /// Its id, up to 128 bytes; a new UUID unless given.
     #[serde(default)]
     pub id: Option<String>,
     /// When it was (RFC 3339); now unless given.
     #[serde(default)]
     pub ts: Option<String>,
-    /// One of the contract's types.
+    /// One of the node's types, or any name that matches `[a-z][a-z0-9_.-]{0,63}`.
     pub event_type: String,
     /// The twin it is about.
     #[serde(default)]
@@ -42,6 +33,9 @@ pub struct PublishEvent {
     /// The details.
     #[serde(default)]
     pub payload: Value,
+    /// Sends it to the swarm as well. Only for types of your own.
+    #[serde(default)]
+    pub shared: bool,
 }
 
 /// An event and its place in the log.
@@ -85,7 +79,7 @@ pub type EventStream = BoxStream<'static, Result<LoggedEvent, ApiError>>;
 /// Every call fails with the [`ApiError`] its route turns into a problem document; a write is
 /// acknowledged (returns `Ok`) only when it is durable.
 #[async_trait]
-pub trait Node: crate::trust::Trust + 'static {
+pub trait Node: crate::trust::Trust + ToolAccess + 'static {
     /// The node at a glance.
     async fn info(&self) -> Result<NodeInfo, ApiError>;
     /// The node's own DID document.
@@ -150,18 +144,6 @@ pub trait Node: crate::trust::Trust + 'static {
     async fn allow_tool(&self, twin_id: &str, request: AllowTool) -> Result<Tool, ApiError>;
     /// Calls a tool.
     async fn execute_tool(&self, name: &str, request: ExecuteTool) -> Result<ToolResult, ApiError>;
-    /// Calls that wait for the user's word, and what was said of tools for good.
-    async fn approvals(&self) -> Result<Approvals, ApiError>;
-    /// Takes the user's word on a call, and makes the call where that is yes.
-    async fn answer(&self, id: u64, answer: Answer) -> Result<Approval, ApiError>;
-    /// Forgets what was said of a twin's tool for good.
-    async fn forget_rule(&self, twin_id: &str, tool: &str) -> Result<(), ApiError>;
-    /// The MCP servers that were added.
-    async fn mcp_servers(&self) -> Result<Vec<McpServer>, ApiError>;
-    /// Starts an MCP server, and takes it in with its tools.
-    async fn add_mcp_server(&self, request: AddMcpServer) -> Result<McpServer, ApiError>;
-    /// Ends an MCP server, and takes its tools away.
-    async fn remove_mcp_server(&self, name: &str) -> Result<McpServer, ApiError>;
     /// Plugins found, loaded or not.
     async fn plugins(&self) -> Result<Vec<Plugin>, ApiError>;
     /// Copies a plugin's folder into the node and loads it.

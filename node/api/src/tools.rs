@@ -1,7 +1,16 @@
 //! The tool gateway.
 
+use std::{collections::BTreeMap, path::PathBuf};
+
+use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use crate::{
+    ApiError,
+    approvals::{AnswerApproval, Approval, Approvals, ToolRule},
+    mcp::{AddMcpServer, McpServer},
+};
 
 /// The `tool` of `POST /register_tool`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -52,6 +61,9 @@ pub struct Tool {
     /// Whether the twin that was asked about may call it, and why.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed: Option<bool>,
+    /// Why it could not be reached when it was last called.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unreachable: Option<String>,
 }
 
 /// `POST /tools/{twin_id}/allow`.
@@ -92,6 +104,9 @@ pub struct ToolResult {
 pub struct InstallPlugin {
     /// The plugin's folder on the node's machine, absolute. It is copied.
     pub path: String,
+    /// What it is granted.
+    #[serde(default)]
+    pub powers: Powers,
 }
 
 /// A plugin found by scanning.
@@ -110,7 +125,90 @@ pub struct Plugin {
     /// Whether it was installed with `POST /plugins`, and so can be removed.
     #[serde(default)]
     pub installed: bool,
+    /// What it was granted, for a person to read.
+    #[serde(default)]
+    pub powers: Vec<String>,
+    /// What its manifest asks for.
+    #[serde(default)]
+    pub needs: Vec<String>,
     /// Why it was not loaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+}
+
+/// What a plugin may do besides computing. Core WebAssembly modules can use none of it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Powers {
+    /// Folders it may read, absolute. It sees them under the same paths.
+    pub read: Vec<PathBuf>,
+    /// Folders it may read and change.
+    pub write: Vec<PathBuf>,
+    /// Host names that a component may fetch from.
+    pub hosts: Vec<String>,
+    /// A program or library may use the network.
+    pub network: bool,
+    /// A component sees the date and time.
+    pub clock: bool,
+    /// Values it finds in its environment.
+    pub secrets: BTreeMap<String, String>,
+}
+
+impl Powers {
+    /// Each power in a few words, without the values of secrets.
+    #[must_use]
+    pub fn describe(&self) -> Vec<String> {
+        let read = self
+            .read
+            .iter()
+            .map(|path| format!("reads {}", path.display()));
+        read.chain(
+            self.write
+                .iter()
+                .map(|path| format!("changes {}", path.display())),
+        )
+        .chain(self.hosts.iter().map(|host| format!("fetches from {host}")))
+        .chain(self.network.then(|| "uses the network".to_owned()))
+        .chain(self.clock.then(|| "reads the clock".to_owned()))
+        .chain(
+            self.secrets
+                .keys()
+                .map(|name| format!("knows the secret {name}")),
+        )
+        .collect()
+    }
+}
+
+/// `POST /folders`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct SetFolder {
+    /// A folder on the node's machine, absolute.
+    pub path: PathBuf,
+    /// Whether the file tools may work in it.
+    pub open: bool,
+}
+
+/// The part of a [`Node`](crate::Node) that decides what twins can reach: approvals, rules, MCP servers, folders.
+#[async_trait]
+pub trait ToolAccess: Send + Sync {
+    /// Calls that wait for the user's word, and the rules.
+    async fn approvals(&self) -> Result<Approvals, ApiError>;
+    /// Takes the user's word on a call, and makes the call where that is yes.
+    async fn answer(&self, id: u64, answer: AnswerApproval) -> Result<Approval, ApiError>;
+    /// Adds a rule, in place of one for the same calls.
+    async fn add_rule(&self, rule: ToolRule) -> Result<ToolRule, ApiError>;
+    /// Removes the rules with this id or tool pattern, and returns them.
+    async fn forget_rules(&self, which: &str) -> Result<Vec<ToolRule>, ApiError>;
+    /// The MCP servers that were added.
+    async fn mcp_servers(&self) -> Result<Vec<McpServer>, ApiError>;
+    /// Starts an MCP server, and takes it in with its tools.
+    async fn add_mcp_server(&self, request: AddMcpServer) -> Result<McpServer, ApiError>;
+    /// Connects to an MCP server again and reads its tools. Begins a login if it wants one.
+    async fn test_mcp_server(&self, name: &str) -> Result<McpServer, ApiError>;
+    /// Ends an MCP server, and takes its tools away.
+    async fn remove_mcp_server(&self, name: &str) -> Result<McpServer, ApiError>;
+    /// The folders that are open to the file tools.
+    async fn folders(&self) -> Result<Vec<PathBuf>, ApiError>;
+    /// Opens or closes a folder, and returns the open ones.
+    async fn set_folder(&self, request: SetFolder) -> Result<Vec<PathBuf>, ApiError>;
 }

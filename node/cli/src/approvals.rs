@@ -3,11 +3,13 @@
 use std::io::IsTerminal;
 
 use clap::{Args, Subcommand};
-use pagi_api::approvals::{Answer, AnswerApproval, Approval, ApprovalState, Approvals};
+use pagi_api::approvals::{Answer, AnswerApproval, Approval, ApprovalState, Approvals, ToolRule};
 use serde_json::Value;
 use time::OffsetDateTime;
 
-use super::{CliError, Context, context::write_stderr_part, interrupted, select::TwinArg, tool};
+use super::{
+    CliError, Context, context::write_stderr_part, interrupted, select::OptionalTwinArg, tool,
+};
 use crate::{
     client::{Client, encode},
     render::{self, Table},
@@ -25,35 +27,45 @@ pub struct ApprovalsArgs {
 
 #[derive(Debug, Subcommand)]
 enum ApprovalsCommand {
-    /// Have a call made
-    Yes {
-        /// Its number
-        id: u64,
-        /// Let this twin call this tool without asking from now on
-        #[arg(long)]
-        always: bool,
-    },
-    /// Have a call not made
-    No {
-        /// Its number
-        id: u64,
-        /// Never let this twin call this tool
-        #[arg(long)]
-        always: bool,
-    },
-    /// Forget what you said of a tool for good, so that you are asked again
+    /// Let all calls that match run without asking
+    Allow(RuleArgs),
+    /// Never run calls that match
+    Block(RuleArgs),
+    /// Remove rules, so that you are asked again
     Forget {
-        /// The tool
+        /// A rule's id, or its tool
         tool: String,
-        #[command(flatten)]
-        twin: TwinArg,
     },
+}
+
+#[derive(Debug, Args)]
+struct RuleArgs {
+    /// The tool; `*` stands for any text, as in 'files__read_*'
+    tool: String,
+    /// Only where this argument matches
+    #[arg(long = "arg", value_name = "NAME=PATTERN")]
+    arguments: Vec<String>,
+    #[command(flatten)]
+    twin: OptionalTwinArg,
+}
+
+/// `pagi approve` and `pagi deny`.
+#[derive(Debug, Args)]
+pub struct AnswerArgs {
+    /// The number that `pagi approvals` shows
+    id: u64,
+    /// The answer holds for this twin and tool from now on
+    #[arg(long)]
+    always: bool,
+    /// Answers to a server's question
+    #[arg(value_name = "NAME=VALUE")]
+    values: Vec<String>,
 }
 
 /// Runs a `pagi approvals` command.
 pub async fn approvals(args: ApprovalsArgs, ctx: &Context) -> anyhow::Result<()> {
     let client = ctx.client()?;
-    let (id, word) = match args.command {
+    let (args, allowed) = match args.command {
         None => {
             let mut found: Approvals = client.get("/approvals").await?;
             if !args.all {
@@ -63,29 +75,62 @@ pub async fn approvals(args: ApprovalsArgs, ctx: &Context) -> anyhow::Result<()>
             }
             return ctx.show(&found, || listed(&found, ctx.width));
         }
-        Some(ApprovalsCommand::Forget { tool, twin }) => {
-            let twin_id = twin.resolve(&client).await?.twin_id;
-            let path = format!("/rules/{}?twin_id={}", encode(&tool), encode(&twin_id));
+        Some(ApprovalsCommand::Forget { tool }) => {
+            let path = format!("/rules/{}", encode(&tool));
             let done: Value = client.delete(&path).await?;
-            return ctx.show(&done, || {
-                format!("you are asked again before `{tool}` is called")
-            });
+            return ctx.show(&done, || format!("the rules of `{tool}` are removed"));
         }
-        Some(ApprovalsCommand::Yes { id, always }) => {
-            (id, if always { Answer::Always } else { Answer::Yes })
-        }
-        Some(ApprovalsCommand::No { id, always }) => {
-            (id, if always { Answer::Never } else { Answer::No })
-        }
+        Some(ApprovalsCommand::Allow(args)) => (args, true),
+        Some(ApprovalsCommand::Block(args)) => (args, false),
     };
-    let call = answer(&client, id, word).await?;
+    let rule = ToolRule {
+        tool: args.tool,
+        twin_id: args.twin.resolve(&client).await?,
+        arguments: crate::mcp::variables(&args.arguments)?,
+        allowed,
+        ..ToolRule::default()
+    };
+    let rule: ToolRule = client.post("/rules", &rule).await?;
+    ctx.show(&rule, || {
+        format!("added; `pagi approvals forget {}` removes it", rule.id)
+    })
+}
+
+/// Runs `pagi approve` or `pagi deny`.
+pub async fn decide(args: AnswerArgs, is_yes: bool, ctx: &Context) -> anyhow::Result<()> {
+    let client = ctx.client()?;
+    let decision = match (is_yes, args.always) {
+        (true, true) => Answer::Always,
+        (true, false) => Answer::Once,
+        (false, true) => Answer::Never,
+        (false, false) => Answer::No,
+    };
+    let all: Approvals = client.get("/approvals").await?;
+    let question = all
+        .calls
+        .iter()
+        .find(|call| call.id == args.id)
+        .and_then(|call| call.question.as_ref());
+    let values = crate::pairs::parameters(&args.values, question.map(|question| &question.schema))?;
+    let call = answer(&client, args.id, decision, values).await?;
     ctx.show(&call, || settled(&call))?;
     failed(&call)
 }
 
-async fn answer(client: &Client, id: u64, answer: Answer) -> Result<Approval, CliError> {
+async fn answer(
+    client: &Client,
+    id: u64,
+    decision: Answer,
+    values: Value,
+) -> Result<Approval, CliError> {
     client
-        .post(&format!("/approvals/{id}"), &AnswerApproval { answer })
+        .post(
+            &format!("/approvals/{id}"),
+            &AnswerApproval {
+                decision,
+                values: values.as_object().cloned().unwrap_or_default(),
+            },
+        )
         .await
 }
 
@@ -101,12 +146,25 @@ fn failed(call: &Approval) -> anyhow::Result<()> {
 fn wanted(call: &Approval) -> String {
     let line = render::clean_line;
     let mut text = format!("{}  {}", call.id, render::bold(&line(&call.tool)));
+    if let Some(question) = &call.question {
+        return format!(
+            "{text} asks: {}\n     answer with NAME=VALUE for: {}",
+            line(&question.message),
+            line(&question.schema["properties"].to_string())
+        );
+    }
+    for place in &call.effect.touches {
+        text.push_str(&format!("\n     can touch: {}", line(place)));
+    }
+    if call.after_outside_text {
+        text.push_str("\n     careful: the model wants this after reading text that others wrote");
+    }
     for (name, value) in call.parameters.as_object().into_iter().flatten() {
         let value = match value {
             Value::String(text) => line(text),
             other => line(&other.to_string()),
         };
-        text.push_str(&format!("\n     {name}: {value}"));
+        text.push_str(&format!("\n     {}: {value}", line(name)));
     }
     text.push_str(&format!(
         "\n     {}",
@@ -135,15 +193,20 @@ fn listed(found: &Approvals, width: Option<usize>) -> String {
         parts.push("nothing waits for your word".to_owned());
     } else {
         parts.push(
-            "`pagi approvals yes NUMBER` has it done, `pagi approvals no NUMBER` has it not done"
-                .to_owned(),
+            "`pagi approve NUMBER` has it done, `pagi deny NUMBER` has it not done".to_owned(),
         );
     }
     if !found.rules.is_empty() {
-        let mut table = Table::new(&["TOOL", "WITHOUT ASKING", "TWIN"]);
+        let mut table = Table::new(&["TOOL", "WITHOUT ASKING", "TWIN", "ID", "ARGUMENTS"]);
         for rule in &found.rules {
             let allowed = if rule.allowed { "always" } else { "never" };
-            table.row([rule.tool.clone(), allowed.to_owned(), rule.twin_id.clone()]);
+            table.row([
+                rule.tool.clone(),
+                allowed.to_owned(),
+                rule.twin_id.clone().unwrap_or_else(|| "all".into()),
+                rule.id.clone(),
+                serde_json::json!(rule.arguments).to_string(),
+            ]);
         }
         parts.push(table.render(width));
     }
@@ -194,7 +257,7 @@ pub async fn ask_now(client: &Client, calls: &[Approval], ctx: &Context) -> anyh
             all = false;
             continue;
         };
-        let call = answer(client, call.id, word).await?;
+        let call = answer(client, call.id, word, Value::Null).await?;
         ctx.print(&settled(&call))?;
         all &= call.state != ApprovalState::Failed;
     }
@@ -203,7 +266,7 @@ pub async fn ask_now(client: &Client, calls: &[Approval], ctx: &Context) -> anyh
 
 fn read(word: &str) -> Option<Answer> {
     Some(match word.trim().to_lowercase().as_str() {
-        "y" | "yes" => Answer::Yes,
+        "y" | "yes" => Answer::Once,
         "a" | "always" => Answer::Always,
         "n" | "no" => Answer::No,
         "v" | "never" => Answer::Never,
@@ -219,6 +282,9 @@ mod tests {
 
     fn call() -> Approval {
         Approval {
+            after_outside_text: false,
+            effect: Default::default(),
+            question: None,
             id: 3,
             twin_id: "t".into(),
             tool: "send_message".into(),
@@ -243,7 +309,7 @@ mod tests {
 
     #[test]
     fn only_a_clear_word_counts() {
-        assert_eq!(read("Yes\n"), Some(Answer::Yes));
+        assert_eq!(read("Yes\n"), Some(Answer::Once));
         assert_eq!(read("v"), Some(Answer::Never));
         assert_eq!(read("\n"), None);
         assert_eq!(read("yep"), None);

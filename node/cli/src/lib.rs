@@ -21,6 +21,7 @@ mod doctor;
 mod emotion;
 mod error;
 mod events;
+mod folder;
 mod halt;
 mod heap;
 mod ipfs;
@@ -41,6 +42,7 @@ mod playbook;
 mod plugin;
 pub mod render;
 mod select;
+mod skill;
 mod status;
 mod store_advice;
 mod swarm;
@@ -146,6 +148,16 @@ enum Command {
     Ask(ask::AskArgs),
     /// Calls that change something and wait for your word
     Approvals(approvals::ApprovalsArgs),
+    /// Have a waiting call made, or answer a server's question
+    Approve(approvals::AnswerArgs),
+    /// Refuse a waiting call
+    Deny(approvals::AnswerArgs),
+    /// The folders that twins may work in
+    #[command(subcommand)]
+    Folder(folder::FolderCommand),
+    /// Agent Skills: instructions for language models
+    #[command(subcommand)]
+    Skill(skill::SkillCommand),
     /// Show the tool calls a goal would take, without making them
     Plan(ask::PlanArgs),
     /// Make, list, show and change twins
@@ -324,6 +336,10 @@ async fn dispatch(
         Command::Doctor => doctor::doctor(ctx).await,
         Command::Ask(args) => ask::ask(args, ctx).await,
         Command::Approvals(args) => approvals::approvals(args, ctx).await,
+        Command::Approve(args) => approvals::decide(args, true, ctx).await,
+        Command::Deny(args) => approvals::decide(args, false, ctx).await,
+        Command::Folder(command) => folder::folder(command, ctx).await,
+        Command::Skill(command) => skill::skill(command, ctx),
         Command::Plan(args) => ask::plan(args, ctx).await,
         Command::Twin(command) => twin::twin(command, ctx).await,
         Command::Memory(command) => memory::memory(command, ctx).await,

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, io::IsTerminal, path::PathBuf};
 
 use clap::{Args, Subcommand};
-use pagi_api::mcp::{AddMcpServer, McpServer};
+use pagi_api::mcp::{AddMcpServer, Launch, McpServer};
 use serde::Deserialize;
 
 use super::{CliError, Context};
@@ -25,6 +25,11 @@ pub enum McpCommand {
         /// The file
         file: PathBuf,
     },
+    /// Check that a server answers, and log in if it wants that
+    Test {
+        /// Its name
+        name: String,
+    },
     /// End an MCP server and take its tools away
     Remove {
         /// Its name
@@ -43,8 +48,26 @@ pub struct AddArgs {
     /// A variable of its environment, such as a key it needs; it gets none of the node's
     #[arg(long = "env", value_name = "NAME=VALUE")]
     env: Vec<String>,
+    /// The address of a server that speaks Streamable HTTP
+    #[arg(conflicts_with = "command")]
+    url: Option<String>,
+    /// A header to send there
+    #[arg(long, value_name = "NAME=VALUE")]
+    header: Vec<String>,
+    /// A folder it may change, besides those in its arguments
+    #[arg(long, value_name = "DIR")]
+    write: Vec<PathBuf>,
+    /// Give it no network
+    #[arg(long)]
+    no_network: bool,
+    /// Run it with all your rights
+    #[arg(long, conflicts_with = "no_network")]
+    no_sandbox: bool,
+    /// How long a call may go without answer or progress [default: 60]
+    #[arg(long, value_name = "SECONDS")]
+    timeout: Option<u64>,
     /// The program and its arguments, behind `--`
-    #[arg(last = true, required = true, value_name = "COMMAND")]
+    #[arg(last = true, required_unless_present = "url", value_name = "COMMAND")]
     command: Vec<String>,
 }
 
@@ -52,18 +75,7 @@ pub struct AddArgs {
 #[derive(Deserialize)]
 struct Foreign {
     #[serde(alias = "servers", rename = "mcpServers", default)]
-    servers: BTreeMap<String, ForeignServer>,
-}
-
-#[derive(Deserialize)]
-struct ForeignServer {
-    command: Option<String>,
-    #[serde(default)]
-    args: Vec<String>,
-    #[serde(default)]
-    env: BTreeMap<String, String>,
-    #[serde(default)]
-    cwd: Option<String>,
+    servers: BTreeMap<String, Launch>,
 }
 
 /// Runs a `pagi mcp` command.
@@ -78,16 +90,30 @@ pub async fn mcp(command: McpCommand, ctx: &Context) -> anyhow::Result<()> {
             let mut command = args.command.into_iter();
             let request = AddMcpServer {
                 name: args.name,
-                command: command.next().unwrap_or_default(),
-                args: command.collect(),
-                env: args
-                    .env
-                    .iter()
-                    .map(|pair| variable(pair))
-                    .collect::<Result<_, _>>()?,
-                cwd: None,
+                launch: Launch {
+                    command: command.next().unwrap_or_default(),
+                    args: command.collect(),
+                    env: variables(&args.env)?,
+                    cwd: std::env::current_dir().ok(),
+                    url: args.url,
+                    headers: variables(&args.header)?,
+                    write: absolute(&args.write)?,
+                    no_network: args.no_network,
+                    no_sandbox: args.no_sandbox,
+                    timeout_s: args.timeout,
+                    ..Launch::default()
+                },
             };
             let server = add(&client, &request, ctx).await?;
+            ctx.show(&server, || told(&server))
+        }
+        McpCommand::Test { name } => {
+            let server: McpServer = client
+                .post(
+                    &format!("/mcp/servers/{}/test", encode(&name)),
+                    &serde_json::json!({}),
+                )
+                .await?;
             ctx.show(&server, || told(&server))
         }
         McpCommand::Import { file } => import(&client, file, ctx).await,
@@ -102,6 +128,16 @@ pub async fn mcp(command: McpCommand, ctx: &Context) -> anyhow::Result<()> {
             })
         }
     }
+}
+
+/// Reads options of the form `NAME=VALUE`.
+pub fn variables(pairs: &[String]) -> Result<BTreeMap<String, String>, CliError> {
+    pairs.iter().map(|pair| variable(pair)).collect()
+}
+
+/// Paths as the node needs them, which works in another folder.
+pub fn absolute(paths: &[PathBuf]) -> std::io::Result<Vec<PathBuf>> {
+    paths.iter().map(std::path::absolute).collect()
 }
 
 fn variable(pair: &str) -> Result<(String, String), CliError> {
@@ -139,18 +175,14 @@ async fn import(client: &Client, file: PathBuf, ctx: &Context) -> anyhow::Result
     })?;
     let (mut added, mut left) = (Vec::new(), Vec::new());
     for (name, server) in found.servers {
-        let Some(command) = server.command else {
-            left.push(format!(
-                "{name}: it is reached over HTTP, which is not there yet"
-            ));
-            continue;
-        };
+        // A file cannot loosen the sandbox.
         let request = AddMcpServer {
             name: name.clone(),
-            command,
-            args: server.args,
-            env: server.env,
-            cwd: server.cwd,
+            launch: Launch {
+                no_sandbox: false,
+                write: Vec::new(),
+                ..server
+            },
         };
         match add(client, &request, ctx).await {
             Ok(server) => added.push(server),
@@ -174,6 +206,12 @@ async fn import(client: &Client, file: PathBuf, ctx: &Context) -> anyhow::Result
 
 fn told(server: &McpServer) -> String {
     let name = render::clean_line(&server.name);
+    if let Some(url) = &server.login_url {
+        return format!(
+            "{name} wants you to log in. Open this page within ten minutes:\n{}",
+            render::clean_line(url)
+        );
+    }
     let mut text = format!(
         "{name} is there, with {}",
         render::count(server.tools.len(), "tool")
@@ -188,11 +226,13 @@ fn listed(servers: &[McpServer], width: Option<usize>) -> String {
     if servers.is_empty() {
         return "there is no MCP server yet; `pagi mcp add --help` shows how to add one".to_owned();
     }
-    let mut table = Table::new(&["SERVER", "TOOLS", "COMMAND"]);
+    let mut table = Table::new(&["SERVER", "TOOLS", "STATE", "CAN TOUCH", "COMMAND"]);
     for server in servers {
         table.row([
             server.name.clone(),
             server.tools.len().to_string(),
+            render::value(&serde_json::json!(server.state)),
+            server.touches.join(", "),
             server.command.join(" "),
         ]);
     }
@@ -210,7 +250,7 @@ mod tests {
             r#"{"servers": {"a": {"type": "stdio", "command": "x", "args": ["1"]}}}"#,
         ] {
             let found: Foreign = serde_json::from_str(text).unwrap();
-            assert_eq!(found.servers["a"].command.as_deref(), Some("x"));
+            assert_eq!(found.servers["a"].command, "x");
         }
         assert_eq!(
             variable("A=b=c").unwrap(),

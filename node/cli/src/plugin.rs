@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use pagi_api::tools::{InstallPlugin, Plugin};
+use pagi_api::tools::{InstallPlugin, Plugin, Powers};
 
 use super::{CliError, Context};
 use crate::{
     client::encode,
+    mcp::{absolute, variables},
     render::{self, Table},
 };
 
@@ -21,6 +22,24 @@ pub enum PluginCommand {
         /// Its folder, with a manifest.toml
         #[arg(value_name = "DIR")]
         folder: PathBuf,
+        /// A folder it may read
+        #[arg(long)]
+        read: Vec<PathBuf>,
+        /// A folder it may read and change
+        #[arg(long)]
+        write: Vec<PathBuf>,
+        /// A host name that a component may fetch from
+        #[arg(long)]
+        host: Vec<String>,
+        /// NAME=VALUE for its environment
+        #[arg(long)]
+        secret: Vec<String>,
+        /// Let a component see the date and time
+        #[arg(long)]
+        clock: bool,
+        /// Let a program or library use the network
+        #[arg(long)]
+        network: bool,
     },
     /// Take an installed plugin away, and what was allowed of its tools
     Remove {
@@ -37,7 +56,23 @@ pub async fn plugin(command: PluginCommand, ctx: &Context) -> anyhow::Result<()>
             let plugins: Vec<Plugin> = client.get("/plugins").await?;
             ctx.show(&plugins, || list(ctx, &plugins))
         }
-        PluginCommand::Install { folder } => {
+        PluginCommand::Install {
+            folder,
+            read,
+            write,
+            host,
+            secret,
+            clock,
+            network,
+        } => {
+            let powers = Powers {
+                read: absolute(&read)?,
+                write: absolute(&write)?,
+                hosts: host,
+                secrets: variables(&secret)?,
+                clock,
+                network,
+            };
             let path = std::fs::canonicalize(&folder).map_err(|error| {
                 CliError::new(
                     format!("cannot use {}: {error}", folder.display()),
@@ -48,16 +83,30 @@ pub async fn plugin(command: PluginCommand, ctx: &Context) -> anyhow::Result<()>
                 let cause = format!("the path {} is not text", path.display());
                 return Err(CliError::usage(cause, "rename the folder").into());
             };
-            let plugin: Plugin = client.post("/plugins", &InstallPlugin { path }).await?;
+            let plugin: Plugin = client
+                .post("/plugins", &InstallPlugin { path, powers })
+                .await?;
             ctx.show(&plugin, || {
                 let tools: Vec<String> = plugin
                     .tools
                     .iter()
                     .map(|tool| render::clean_line(tool))
                     .collect();
+                let needs = plugin
+                    .needs
+                    .iter()
+                    .map(|need| format!("\n  it asks for: {}", render::clean_line(need)));
+                let powers: String = needs
+                    .chain(
+                        plugin
+                            .powers
+                            .iter()
+                            .map(|power| format!("\n  granted: it {power}")),
+                    )
+                    .collect();
                 let allow = tools.first().map_or("NAME", String::as_str);
                 format!(
-                    "installed {} {} with {}\n{}",
+                    "installed {} {} with {}{powers}\n{}",
                     render::clean_line(&plugin.name),
                     render::clean_line(&plugin.version),
                     tools.join(", "),

@@ -159,7 +159,7 @@ fn bad_usage_is_exit_code_2_and_help_is_0() {
         "ask",
         "emotion set calm 1.1",
         "emotion set calm NaN",
-        "events --type nonsense",
+        "events --type Nonsense",
         "events --follow --limit 3",
         "twin state abc",
         "twin state abc novalue",

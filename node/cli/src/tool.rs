@@ -279,7 +279,10 @@ fn list(ctx: &Context, tools: &[Tool]) -> String {
         table.row([
             tool.definition.name.clone(),
             second,
-            tool.source.clone(),
+            match tool.unreachable {
+                Some(_) => format!("{} (unreachable)", tool.source),
+                None => tool.source.clone(),
+            },
             tool.definition.description.clone(),
         ]);
     }

@@ -30,5 +30,5 @@ impl NodeProgram for Program {
 }
 
 fn main() -> ExitCode {
-    pagi_cli::main(&Program)
+    pagi_plugin_host::library::run_if_asked().unwrap_or_else(|| pagi_cli::main(&Program))
 }

@@ -18,6 +18,7 @@ pub const MAX_SYNCED_AGE_MS: u64 = 24 * 3_600_000;
 pub fn is_kept(message: &Coordination) -> bool {
     match message {
         Coordination::TaskBroadcast { .. }
+        | Coordination::SharedEvent { .. }
         | Coordination::PlaybookUpdate { .. }
         | Coordination::ArtifactPublished { .. }
         | Coordination::ArtifactRefused { .. } => true,

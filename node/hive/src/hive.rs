@@ -439,4 +439,18 @@ impl Hive {
         };
         self.inner.outbox.say_now(message).await
     }
+
+    /// Sends an event of a custom type to the swarm.
+    ///
+    /// # Errors
+    /// [`HiveError`] where it was not sent.
+    pub async fn share_event(&self, event: pagi_messages::Event) -> Result<(), HiveError> {
+        let message = Coordination::SharedEvent {
+            id: event.id,
+            event_type: event.event_type,
+            payload: event.payload,
+            timestamp: now_ms(),
+        };
+        self.inner.outbox.say_now(message).await
+    }
 }

@@ -20,7 +20,7 @@ fn is_of_others(kind: EventType, source: &str, subject: Option<&str>) -> bool {
     let told = match kind {
         EventType::TwinOnline => true,
         // That of this node has no subject.
-        EventType::TaskBroadcast => subject.is_some(),
+        EventType::TaskBroadcast | EventType::Custom(_) => subject.is_some(),
         _ => false,
     };
     told && source == "swarm"

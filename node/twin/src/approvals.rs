@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use pagi_api::{
-    approvals::{Answer, Approval, ApprovalState, Approvals, ToolRule},
+    approvals::{
+        Answer, AnswerApproval, Approval, ApprovalState, Approvals, Effect, Question, ToolRule,
+    },
     goal::PlannedStep,
     now_text,
 };
@@ -19,23 +21,22 @@ use crate::{
     error::TwinError,
     mind::{Mind, event_now},
     planner::{
-        self, ToolInfo,
+        self,
         answer::{CallFailure, Judged},
     },
     private::shown,
+    rules::{Permission, Wanted, permission, with_rule},
     trace::Trace,
 };
 
 /// The documents that hold the calls, by their numbers.
 const CALLS: &str = "approvals/";
-/// The documents that hold what was said for good, by twin and tool.
-const RULES: &str = "tool_rules/";
 /// How long a call can be answered.
 const LASTS: Duration = Duration::from_secs(24 * 3600);
 /// So many calls are kept, those that wait first.
 const MOST: usize = 200;
-/// Own memory alone is changed by these.
-const HARMLESS: [&str; 1] = [crate::planner::REMEMBER];
+/// How long a server waits for the answer to its question.
+const QUESTION_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// What happens to calls that change something, where nothing was said of the tool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
@@ -50,51 +51,9 @@ pub enum Mode {
     Auto,
 }
 
-/// A call, as far as it matters for whether it may be made.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Wanted<'a> {
-    /// The tool.
-    pub(crate) tool: &'a str,
-    /// It may change something.
-    pub(crate) acts: bool,
-    /// The goal orders just this.
-    pub(crate) is_ordered: bool,
-}
-
-/// Whether a call may be made.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Permission {
-    /// It may.
-    Granted,
-    /// The user said never.
-    Never,
-    /// This node changes nothing.
-    ReadOnly,
-    /// The user is to be asked.
-    Ask,
-}
-
-/// Decides on a call. `rule` is what the user said of the tool for good.
-pub(crate) fn permission(mode: Mode, rule: Option<bool>, wanted: Wanted<'_>) -> Permission {
-    if !wanted.acts || HARMLESS.contains(&wanted.tool) {
-        return Permission::Granted;
-    }
-    match (mode, rule) {
-        (_, Some(false)) => Permission::Never,
-        (Mode::ReadOnly, _) => Permission::ReadOnly,
-        (Mode::Auto, _) | (_, Some(true)) => Permission::Granted,
-        (Mode::Ask, None) if wanted.is_ordered => Permission::Granted,
-        (Mode::Ask, None) => Permission::Ask,
-    }
-}
-
 fn call_name(id: u64) -> String {
     // As many digits as the largest number has, so that names sort as numbers do.
     format!("{CALLS}{id:020}")
-}
-
-fn rule_name(twin_id: &str, tool: &str) -> String {
-    format!("{RULES}{twin_id}/{tool}")
 }
 
 /// The call as it stands at `now`.
@@ -107,12 +66,6 @@ fn at(now: Timestamp, mut approval: Approval) -> Approval {
 }
 
 impl Mind {
-    /// What the user said of a tool for good.
-    pub(crate) fn tool_rule(&self, twin_id: &str, tool: &str) -> Result<Option<bool>, TwinError> {
-        let rule = self.store().document(&rule_name(twin_id, tool))?;
-        Ok(rule.and_then(|rule| rule.as_bool()))
-    }
-
     /// The calls that wait or waited for the user, the newest first, and what was said for good.
     ///
     /// # Errors
@@ -121,34 +74,29 @@ impl Mind {
         let now = Timestamp::now();
         let calls = self.store().documents(CALLS)?.into_iter().rev();
         let calls = calls.filter_map(|(_, call)| serde_json::from_value(call).ok());
-        let rule = |(name, allowed): (String, Value)| {
-            let (twin_id, tool) = name.strip_prefix(RULES)?.split_once('/')?;
-            Some(ToolRule {
-                twin_id: twin_id.to_owned(),
-                tool: tool.to_owned(),
-                allowed: allowed.as_bool()?,
-            })
-        };
-        let rules = self.store().documents(RULES)?.into_iter();
         Ok(Approvals {
             calls: calls.map(|call| at(now, call)).collect(),
-            rules: rules.filter_map(rule).collect(),
+            rules: self.rules()?.into_iter().map(|(_, rule)| rule).collect(),
         })
     }
 
     /// Keeps a call until the user answers.
-    pub(crate) async fn ask_user(
-        &self,
-        twin_id: &str,
-        goal: &str,
-        tool: &str,
-        parameters: Value,
-    ) -> Result<Approval, TwinError> {
+    pub(crate) async fn ask_user(&self, draft: Approval) -> Result<Approval, TwinError> {
+        let (twin_id, tool) = (draft.twin_id.as_str(), draft.tool.as_str());
+        let lasts = if draft.question.is_some() {
+            QUESTION_TIMEOUT
+        } else {
+            LASTS
+        };
         let _one = self.inner.approving.lock().await;
         let known = self.approvals()?.calls;
         let same = known.iter().find(|call| {
             let waits = call.state == ApprovalState::Waiting;
-            waits && (&*call.twin_id, &*call.tool, &call.parameters) == (twin_id, tool, &parameters)
+            waits
+                && (&*call.twin_id, &*call.tool, &call.parameters)
+                    == (twin_id, tool, &draft.parameters)
+                && call.effect == draft.effect
+                && draft.question.is_none()
         });
         if let Some(same) = same {
             return Ok(same.clone());
@@ -156,20 +104,16 @@ impl Mind {
         let now = Timestamp::now();
         let approval = Approval {
             id: known.first().map_or(1, |newest| newest.id + 1),
-            twin_id: twin_id.to_owned(),
-            tool: tool.to_owned(),
-            parameters,
-            goal: goal.to_owned(),
             asked_at: now_text(),
-            expires_at: (now + LASTS).to_string(),
-            state: ApprovalState::Waiting,
-            result: Value::Null,
+            expires_at: (now + lasts).to_string(),
+            ..draft.clone()
         };
         let payload = json!({"approval": approval.id, "tool": tool, "state": approval.state});
-        let event = event_now(EventType::ActionRequested, "approvals", payload);
+        let mut event = event_now(EventType::ActionRequested, "approvals", payload);
+        event.twin_id = draft.question.is_none().then(|| twin_id.to_owned());
         let mut batch = Batch::new()
             .document(call_name(approval.id), json!(approval))
-            .event(event.about_twin(twin_id).about(tool));
+            .event(event.about(tool));
         // Those that wait no longer go first, and of them the oldest.
         let mut old: Vec<&Approval> = known.iter().rev().collect();
         old.sort_by_key(|call| call.state == ApprovalState::Waiting);
@@ -185,7 +129,11 @@ impl Mind {
     /// # Errors
     /// [`TwinError::NoApproval`], [`TwinError::Answered`] where it waits no longer, [`TwinError::Unethical`],
     /// [`TwinError::Stopped`], and those of the store. A call that fails is no error.
-    pub async fn decide(&self, id: u64, answer: Answer) -> Result<Approval, TwinError> {
+    pub async fn decide(&self, id: u64, answer: AnswerApproval) -> Result<Approval, TwinError> {
+        let AnswerApproval {
+            decision: answer,
+            mut values,
+        } = answer;
         // One at a time, so that no call is made twice.
         let one = self.inner.approving.lock().await;
         let known = self.store().document(&call_name(id))?;
@@ -194,8 +142,34 @@ impl Mind {
         if approval.state != ApprovalState::Waiting {
             return Err(TwinError::Answered(id));
         }
-        let is_yes = matches!(answer, Answer::Yes | Answer::Always);
+        let is_yes = matches!(answer, Answer::Once | Answer::Always);
+        if let Some(question) = &approval.question {
+            for (name, field) in question.schema["properties"]
+                .as_object()
+                .into_iter()
+                .flatten()
+            {
+                if let Some(default) = field.get("default") {
+                    values.entry(name).or_insert_with(|| default.clone());
+                }
+            }
+            approval.state = if is_yes {
+                ApprovalState::Done
+            } else {
+                ApprovalState::Refused
+            };
+            self.store().write(settled(Batch::new(), &approval)).await?;
+            // The values go to the server alone; they are not stored.
+            let _ = self.inner.answers.send((id, is_yes.then(|| values.into())));
+            return Ok(approval);
+        }
         if is_yes {
+            let facts = self.inner.tools.facts(&approval.tool, &approval.parameters);
+            if facts.is_some_and(|facts| facts.effect.fingerprint != approval.effect.fingerprint) {
+                return Err(TwinError::Invalid(
+                    "the tool has changed since you were asked; give the goal again".into(),
+                ));
+            }
             self.going(&self.require(&approval.twin_id)?)?;
             let (twin_id, tool) = (Some(approval.twin_id.as_str()), &approval.tool);
             self.judge_call(twin_id, tool, &approval.parameters).await?;
@@ -207,8 +181,15 @@ impl Mind {
         };
         let mut batch = Batch::new();
         if let Answer::Always | Answer::Never = answer {
-            let name = rule_name(&approval.twin_id, &approval.tool);
-            batch = batch.document(name, json!(is_yes));
+            let mut rule = ToolRule {
+                tool: approval.tool.clone(),
+                twin_id: Some(approval.twin_id.clone()),
+                allowed: is_yes,
+                after_outside_text: approval.after_outside_text,
+                fingerprint: approval.effect.fingerprint.clone().filter(|_| is_yes),
+                ..ToolRule::default()
+            };
+            batch = with_rule(batch, &mut rule);
         }
         // On disk before the call: a crash must not have it made again.
         self.store().write(settled(batch, &approval)).await?;
@@ -244,48 +225,78 @@ impl Mind {
         Ok(approval)
     }
 
-    /// Forgets what was said of a tool for good, so that the user is asked again. Says whether there was anything.
-    ///
-    /// # Errors
-    /// Those of the store.
-    pub async fn forget_rule(&self, twin_id: &str, tool: &str) -> Result<bool, TwinError> {
-        let known = self.tool_rule(twin_id, tool)?.is_some();
-        let batch = Batch::new().document_gone(rule_name(twin_id, tool));
-        self.store().write(batch).await?;
-        Ok(known)
+    /// Puts an MCP server's question to the user; `None` if they decline or do not answer in time.
+    pub async fn ask_question(&self, server: &str, question: Question) -> Option<Value> {
+        let mut answers = self.inner.answers.subscribe();
+        let draft = Approval {
+            tool: server.to_owned(),
+            effect: Effect {
+                server: Some(server.to_owned()),
+                ..Effect::default()
+            },
+            question: Some(question),
+            ..Approval::default()
+        };
+        let asked = self.ask_user(draft).await.ok()?;
+        let answer = async {
+            loop {
+                let (id, values) = answers.recv().await.ok()?;
+                if id == asked.id {
+                    return values;
+                }
+            }
+        };
+        tokio::time::timeout(QUESTION_TIMEOUT, answer).await.ok()?
+    }
+
+    /// A call of a running goal as the user would be shown it.
+    fn draft(&self, trace: &Trace, tool: &str, parameters: &Value) -> Approval {
+        let facts = self.inner.tools.facts(tool, parameters);
+        let (tool, effect) = facts.map_or_else(
+            || (tool.to_owned(), Effect::default()),
+            |facts| (facts.tool, facts.effect),
+        );
+        Approval {
+            twin_id: trace.twin.twin_id.clone(),
+            tool,
+            parameters: parameters.clone(),
+            goal: trace.goal.clone(),
+            effect,
+            after_outside_text: trace.read_outside_text,
+            ..Approval::default()
+        }
     }
 
     /// Why a call may not be made, or not yet. One that needs the user's word is kept for it.
     pub(crate) async fn unpermitted(
         &self,
         trace: &mut Trace,
-        tools: &[ToolInfo],
         tool: &str,
         parameters: &Value,
     ) -> Result<Option<CallFailure>, TwinError> {
-        // What other nodes may call was said before.
-        let Some(info) = tools.iter().find(|info| info.name == tool) else {
+        let Some(facts) = self.inner.tools.facts(tool, parameters) else {
             return Ok(None);
         };
-        if trace.guest.is_some() {
+        let rule = self.tool_rule(trace, tool, parameters)?;
+        // What other nodes may call is set in `[work] tools`.
+        if trace.guest.is_some() && rule != Some(false) {
             return Ok(None);
         }
+        let is_named = self
+            .tells_all(&trace.twin.twin_id, &trace.goal, parameters)
+            .await;
         let wanted = Wanted {
-            tool,
-            acts: !info.read_only,
-            is_ordered: planner::orders_call(&trace.goal, tool)
-                && self
-                    .tells_all(&trace.twin.twin_id, &trace.goal, parameters)
-                    .await,
+            risk: facts.risk,
+            is_named,
+            is_ordered: is_named && planner::orders_call(&trace.goal, tool),
+            after_outside_text: trace.read_outside_text,
         };
-        let rule = self.tool_rule(&trace.twin.twin_id, tool)?;
         let message = match permission(self.inner.config.permission, rule, wanted) {
             Permission::Granted => return Ok(None),
             Permission::Never => never(tool),
             Permission::ReadOnly => read_only(tool),
             Permission::Ask => {
-                let goal = trace.goal.clone();
-                let asked = self.ask_user(&trace.twin.twin_id, &goal, tool, parameters.clone());
+                let asked = self.ask_user(self.draft(trace, tool, parameters));
                 trace.approvals.push(asked.await?);
                 format!(
                     "`{tool}` was not called: the user is asked first, and will have it done or not"
@@ -309,11 +320,12 @@ impl Mind {
             tool, parameters, ..
         } = step;
         let wanted = Wanted {
-            tool: &tool,
-            acts: true,
+            risk: crate::ports::Risk::Acts,
+            is_named: false,
             is_ordered: false,
+            after_outside_text: false,
         };
-        let rule = self.tool_rule(&trace.twin.twin_id, &tool)?;
+        let rule = self.tool_rule(trace, &tool, &parameters)?;
         let refused = match permission(self.inner.config.permission, rule, wanted) {
             Permission::Never => Some(never(&tool)),
             Permission::ReadOnly => Some(read_only(&tool)),
@@ -328,7 +340,10 @@ impl Mind {
         }
         let output =
             format!("`{tool}` would do this. It may change things, so it waits for your word.");
-        let asked = self.ask_user(&trace.twin.twin_id, goal, &tool, parameters);
+        let asked = self.ask_user(Approval {
+            goal: goal.to_owned(),
+            ..self.draft(trace, &tool, &parameters)
+        });
         trace.approvals.push(asked.await?);
         Ok(Judged {
             reached: false,
@@ -358,43 +373,4 @@ fn settled(batch: Batch, approval: &Approval) -> Batch {
     batch
         .document(call_name(approval.id), json!(approval))
         .audit(audit.about(&approval.tool).with_detail(detail))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn who_says_nothing_is_asked_and_never_is_never() {
-        use Permission::{Ask, Granted, Never, ReadOnly};
-        let wanted = |tool, acts, is_ordered| Wanted {
-            tool,
-            acts,
-            is_ordered,
-        };
-        let call = wanted("send_alert", true, false);
-        let ordered = wanted("send_alert", true, true);
-        for (mode, rule, wanted, expected) in [
-            (Mode::Ask, None, call, Ask),
-            (Mode::Ask, None, ordered, Granted),
-            (Mode::Ask, Some(true), call, Granted),
-            (Mode::Ask, Some(false), ordered, Never),
-            (Mode::Auto, None, call, Granted),
-            (Mode::Auto, Some(false), call, Never),
-            (Mode::ReadOnly, Some(true), ordered, ReadOnly),
-            (Mode::ReadOnly, None, wanted("clock", false, false), Granted),
-            (
-                Mode::ReadOnly,
-                None,
-                wanted("remember", true, false),
-                Granted,
-            ),
-        ] {
-            assert_eq!(
-                permission(mode, rule, wanted),
-                expected,
-                "{mode:?} {rule:?}"
-            );
-        }
-    }
 }

@@ -46,6 +46,10 @@ impl Mind {
         context: &Told,
     ) -> Result<Outcome, Stop> {
         let gate = self.gate(playbook)?;
+        let mut offered = tools.to_vec();
+        if trace.guest.is_none() {
+            offered.extend(self.inner.tools.for_models(&trace.twin.twin_id));
+        }
         let slots = Slots::parse(&trace.goal);
         let settings = Playbook::from_document(playbook.state.settings()).unwrap_or_default();
         let room = SHOWN_PER_TOKEN * settings.context_engineering.max_context_tokens;
@@ -66,8 +70,14 @@ impl Mind {
             let sink = trace.progress.clone();
             let mut held = Held::new(&gate, sink.as_ref());
             fit(&mut messages, room);
+            trace.read_outside_text = calls.iter().any(|call: &Call| {
+                self.inner
+                    .tools
+                    .facts(&call.tool, &Value::Null)
+                    .is_none_or(|facts| facts.returns_outside_text)
+            });
             let turn = model
-                .turn(&messages, tools, &mut |text| held.push(text))
+                .turn(&messages, &offered, &mut |text| held.push(text))
                 .await;
             let turn = match turn {
                 Ok(turn) => turn,
@@ -109,7 +119,7 @@ impl Mind {
                         let info = tools.iter().find(|tool| tool.name == wanted.name);
                         let template = info.and_then(|tool| abstracted(tool, &parameters, &slots));
                         (
-                            self.call_tool(trace, playbook, tools, &wanted.name, parameters)
+                            self.call_tool(trace, playbook, &wanted.name, parameters)
                                 .await?,
                             template,
                         )

@@ -328,7 +328,7 @@ impl Mind {
         trace.planned(&drafted.plan, start).await?;
         if drafted.by == By::MeaningHeld
             && let Some(step) = drafted.plan.steps.first()
-            && self.tool_rule(&trace.twin.twin_id, &step.tool)? == Some(true)
+            && self.tool_rule(trace, &step.tool, &step.parameters)? == Some(true)
         {
             drafted.by = By::Meaning;
         }
@@ -425,7 +425,7 @@ impl Mind {
             let result = match trace.done_before(&step.tool, &parameters, acts) {
                 Some(result) => result,
                 None => {
-                    self.call_tool(trace, playbook, tools, &step.tool, parameters)
+                    self.call_tool(trace, playbook, &step.tool, parameters)
                         .await?
                 }
             };
@@ -487,7 +487,6 @@ impl Mind {
         &self,
         trace: &mut Trace,
         playbook: &Adopted,
-        tools: &[ToolInfo],
         tool: &str,
         parameters: Value,
     ) -> Result<Result<Value, CallFailure>, Stop> {
@@ -509,7 +508,7 @@ impl Mind {
                 kind: "denied".into(),
                 message: stop.to_string(),
             })
-        } else if let Some(failure) = self.unpermitted(trace, tools, tool, &parameters).await? {
+        } else if let Some(failure) = self.unpermitted(trace, tool, &parameters).await? {
             Err(failure)
         } else if trace.may_call(tool) {
             self.inner

@@ -30,6 +30,7 @@ pub mod planner;
 pub mod ports;
 pub mod private;
 pub mod reflection;
+mod rules;
 mod speech;
 mod talk;
 mod thinking;

@@ -78,6 +78,8 @@ pub(crate) struct Inner {
     pub(crate) outbox: tokio::sync::Notify,
     /// Held while a call is asked about or answered.
     pub(crate) approving: tokio::sync::Mutex<()>,
+    /// Answers to questions of MCP servers, by approval id.
+    pub(crate) answers: tokio::sync::broadcast::Sender<(u64, Option<Value>)>,
     /// The notes of the twins, as far as they were searched by meaning.
     pub(crate) notes: AllNotes,
     /// What the tools' requests and descriptions mean.
@@ -116,6 +118,7 @@ impl Mind {
             orders,
             outbox: tokio::sync::Notify::new(),
             notes: AllNotes::default(),
+            answers: tokio::sync::broadcast::Sender::new(16),
             approving: tokio::sync::Mutex::default(),
             requests: Requests::default(),
         };

@@ -36,6 +36,44 @@ pub trait Tools: Send + Sync {
 
     /// Whether a call of this tool sends its parameters off the node.
     fn leaves_node(&self, name: &str) -> bool;
+
+    /// Further tools of `twin_id` that only a language model can use.
+    fn for_models(&self, _twin_id: &str) -> Vec<ToolInfo> {
+        Vec::new()
+    }
+
+    /// What decides whether a call needs the user's word; `None` for an unknown tool.
+    fn facts(&self, name: &str, parameters: &Value) -> Option<CallFacts>;
+}
+
+/// What decides whether a call needs the user's word.
+#[derive(Clone, Debug)]
+pub struct CallFacts {
+    /// The tool's registered name, also where it was called by another.
+    pub tool: String,
+    /// What it does.
+    pub risk: Risk,
+    /// What the user is shown.
+    pub effect: pagi_api::approvals::Effect,
+    /// Its result may hold text that others wrote.
+    pub returns_outside_text: bool,
+}
+
+/// What a call does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Risk {
+    /// Reads on this machine.
+    Reads,
+    /// Reads from a service that the user set up.
+    Queries,
+    /// Reads from any address, which can carry data out.
+    Browses,
+    /// Changes the twin's own memory.
+    Remembers,
+    /// Writes, sends or changes something.
+    Acts,
+    /// Runs a script.
+    RunsCode,
 }
 
 /// The playbook the node has adopted.

@@ -54,6 +54,8 @@ pub(crate) struct Trace {
     unkept: bool,
     playbook: String,
     steps: Vec<Step>,
+    /// A model was shown a result that others may have written.
+    pub(crate) read_outside_text: bool,
     /// Calls that wait for the user.
     pub(crate) approvals: Vec<Approval>,
     start: Instant,
@@ -101,6 +103,7 @@ impl Trace {
             failed_case: None,
             made: Vec::new(),
             go: 0,
+            read_outside_text: false,
             unkept,
             playbook: playbook.head.to_string(),
             steps: Vec::new(),

@@ -6,22 +6,28 @@
 //! | `calculator` | `{expression: string}` | `{expression, result}` |
 //! | `clock` | `{}` | `{date, weekday, time, utc_offset}` |
 //!
-//! They only read, so they need no grant.
+//! These only read. [`FetchUrl`], [`ListProcesses`] and the tools of [`Folders`] see more, and are registered apart.
 
 mod calculator;
 mod clock;
 mod expression;
+mod fetch_url;
+mod files;
+mod processes;
 mod system_monitor;
 
 pub use calculator::Calculator;
 pub use clock::Clock;
 pub use expression::{ExpressionError, evaluate};
+pub use fetch_url::FetchUrl;
+pub use files::{FILE_TOOLS, Folders};
+pub use processes::ListProcesses;
 pub use system_monitor::SystemMonitor;
 
 use pagi_plugin_host::{Annotations, NativeTool, ToolError, ToolHost};
 use std::sync::Arc;
 
-/// Every tool of this crate.
+/// The tools of the table above.
 #[must_use]
 pub fn all() -> Vec<Arc<dyn NativeTool>> {
     vec![
@@ -31,7 +37,7 @@ pub fn all() -> Vec<Arc<dyn NativeTool>> {
     ]
 }
 
-/// Registers every tool of this crate.
+/// Registers the tools of [`all`].
 ///
 /// # Errors
 /// As [`ToolHost::register_native`], when a name is taken.
@@ -50,3 +56,31 @@ const HARMLESS: Annotations = Annotations {
     idempotent: true,
     open_world: false,
 };
+
+/// So much of a long text is returned at once.
+const PART_BYTES: usize = 12_000;
+
+/// `{text}` from the byte `offset` on, with `next_offset` if there is more.
+#[must_use]
+pub fn part_of(text: &str, offset: &serde_json::Value) -> serde_json::Value {
+    let start = text.floor_char_boundary(offset.as_u64().unwrap_or(0) as usize);
+    let end = text.floor_char_boundary(start + PART_BYTES);
+    let part = &text[start..end];
+    if end == text.len() {
+        return serde_json::json!({"text": part});
+    }
+    let text = format!(
+        "{part}\n… ({} more bytes; read on with offset={end})",
+        text.len() - end
+    );
+    serde_json::json!({"next_offset": end, "text": text})
+}
+
+/// Runs slow work off the async threads.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, ToolError> + Send + 'static,
+) -> Result<T, ToolError> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(|error| ToolError::failed(error.to_string()))?
+}

@@ -46,6 +46,10 @@ pub struct HostConfig {
     /// Judges every address that HTTP tools connect to, after its name was resolved: the connection
     /// goes to the very address that was judged. `None` (the default) lets all pass.
     pub address_check: Option<AddressCheck>,
+    /// Which hosts [`Web`](crate::Web) may reach.
+    pub egress: pagi_policy::Egress,
+    /// The node's data directory: compiled components are cached in it, and programs cannot see it.
+    pub data_dir: Option<PathBuf>,
 }
 
 impl Default for HostConfig {
@@ -58,6 +62,8 @@ impl Default for HostConfig {
             wasm_root: Vec::new(),
             allow_any_path: false,
             address_check: None,
+            egress: pagi_policy::Egress::default(),
+            data_dir: None,
         }
     }
 }

@@ -7,8 +7,14 @@ use crate::host::{Entry, ToolHost, Transport, wasm_url};
 use crate::manifest::{Manifest, ManifestTool, PluginType};
 use crate::spec::{self, Annotations, Target, ToolSource, ToolSpec, any_object};
 use crate::wasm::RegisteredTool;
+use crate::{
+    Caller, NativeTool, component::is_component, error::excerpt, library, process::ProcessPlugin,
+};
+use async_trait::async_trait;
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 const LARGEST_MANIFEST: u64 = 256 << 10;
 const MANIFEST: &str = "manifest.toml";
@@ -35,6 +41,10 @@ pub struct LoadedPlugin {
     pub dir: PathBuf,
     /// Names of its tools, in the manifest's order, then those it registered itself.
     pub tools: Vec<String>,
+    /// What it was granted, for a person to read.
+    pub powers: Vec<String>,
+    /// What its manifest asks for.
+    pub needs: Vec<String>,
 }
 
 /// A plugin that could not be loaded.
@@ -95,10 +105,7 @@ impl ToolHost {
             PluginType::Wasm => self.wasm_entries(folder, &manifest).await?,
             PluginType::Http => http_entries(&manifest)?,
             PluginType::Binary | PluginType::SharedLib => {
-                return Err(ToolError::denied(
-                    "plugins of type binary and shared_lib run with the powers of this node and \
-                     no plugin is granted those; build it as wasm or serve it over http",
-                ));
+                self.process_entries(folder, &manifest).await?
             }
         };
         let tools: Vec<String> = entries
@@ -116,8 +123,68 @@ impl ToolHost {
             version: manifest.version,
             plugin_type: manifest.plugin_type,
             dir: folder.to_owned(),
+            powers: self.powers(folder).describe(),
+            needs: manifest.needs,
             tools,
         })
+    }
+
+    async fn process_entries(
+        &self,
+        folder: &Path,
+        manifest: &Manifest,
+    ) -> Result<Vec<Entry>, ToolError> {
+        let path = manifest
+            .native_path
+            .as_ref()
+            .ok_or_else(|| ToolError::InvalidManifest {
+                reason: "it names no binary_path or lib_path".into(),
+            })?;
+        if !pagi_sandbox::Sandbox::is_available() {
+            return Err(ToolError::denied(
+                "programs and libraries run only in a sandbox, which needs Linux with Landlock",
+            ));
+        }
+        let file = module_path(folder, path).await?;
+        let (program, arguments) = match manifest.plugin_type {
+            PluginType::SharedLib => (
+                std::env::current_exe().map_err(|error| ToolError::io(&file, &error))?,
+                vec![library::ARGUMENT.into(), file.into()],
+            ),
+            _ => (file, Vec::new()),
+        };
+        let process = ProcessPlugin {
+            program,
+            arguments,
+            folder: folder.to_owned(),
+            powers: self.powers(folder),
+            data_dir: self.config().data_dir.clone(),
+        };
+        self.entries_of(Arc::new(process), folder, manifest)
+    }
+
+    fn entries_of(
+        &self,
+        runner: Arc<dyn Runner>,
+        folder: &Path,
+        manifest: &Manifest,
+    ) -> Result<Vec<Entry>, ToolError> {
+        let powers = self.powers(folder);
+        let entry = |tool: &ManifestTool| {
+            let mut spec = tool_spec(manifest, tool.clone(), String::new());
+            // What it can do counts, not what it says of itself.
+            spec.annotations.open_world |= powers.network || !powers.hosts.is_empty();
+            spec.annotations.read_only &= powers.write.is_empty() && !spec.annotations.open_world;
+            Entry::new(
+                spec.clone(),
+                Transport::Native(Arc::new(PluginTool {
+                    spec,
+                    runner: runner.clone(),
+                    touches: powers.describe(),
+                })),
+            )
+        };
+        manifest.tools.iter().map(entry).collect()
     }
 
     async fn wasm_entries(
@@ -126,6 +193,14 @@ impl ToolHost {
         manifest: &Manifest,
     ) -> Result<Vec<Entry>, ToolError> {
         let module = module_path(folder, &manifest.wasm_path).await?;
+        if is_component(&module).await {
+            let component = self
+                .components()
+                .clone()
+                .load(module, self.powers(folder), self.web().clone())
+                .await?;
+            return self.entries_of(Arc::new(component), folder, manifest);
+        }
         let url = wasm_url(&module)?;
         let plugin = self.wasm().load(&module).await?;
         let registered = self.wasm().describe(&plugin).await?;
@@ -259,4 +334,43 @@ async fn module_path(folder: &Path, inside: &Path) -> Result<PathBuf, ToolError>
         ));
     }
     Ok(real)
+}
+
+/// A component or a program, which runs all tools of a plugin.
+#[async_trait]
+pub(crate) trait Runner: Send + Sync {
+    /// Returns the result of `tool` as JSON text.
+    async fn run(
+        &self,
+        caller: &Caller,
+        tool: &str,
+        parameters: &Value,
+    ) -> Result<Vec<u8>, ToolError>;
+}
+
+struct PluginTool {
+    spec: ToolSpec,
+    runner: Arc<dyn Runner>,
+    touches: Vec<String>,
+}
+
+#[async_trait]
+impl NativeTool for PluginTool {
+    fn spec(&self) -> ToolSpec {
+        self.spec.clone()
+    }
+
+    fn touches(&self) -> Vec<String> {
+        self.touches.clone()
+    }
+
+    async fn call(&self, caller: &Caller, parameters: Value) -> Result<Value, ToolError> {
+        let result = self
+            .runner
+            .run(caller, &spec::export_name(&self.spec), &parameters)
+            .await?;
+        serde_json::from_slice(&result).map_err(|_| ToolError::NotJson {
+            excerpt: excerpt(&result),
+        })
+    }
 }

@@ -2,14 +2,15 @@
 
 use crate::config::HostConfig;
 use crate::error::ToolError;
-use crate::http;
 use crate::schema::Schema;
 use crate::spec::{self, Caller, NativeTool, Target, ToolSource, ToolSpec};
 use crate::wasm::{Plugin, WasmRuntime};
+use crate::{component::ComponentRuntime, http, web::Web};
+use pagi_api::tools::Powers;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use url::Url;
 
 /// All tools of a node. Clones share one registry.
@@ -20,7 +21,10 @@ pub struct ToolHost {
 
 struct Inner {
     config: HostConfig,
-    http: reqwest::Client,
+    web: Web,
+    components: Arc<ComponentRuntime>,
+    /// What plugins were granted, by their folders.
+    powers: Mutex<BTreeMap<PathBuf, Powers>>,
     wasm: WasmRuntime,
     /// Held only to look up or swap entries, never across an await.
     tools: RwLock<Tools>,
@@ -33,6 +37,8 @@ pub(crate) struct Entry {
     spec: ToolSpec,
     schema: Schema,
     transport: Transport,
+    /// Why the last call did not reach it.
+    unreachable: Mutex<Option<String>>,
 }
 
 /// How a tool is reached.
@@ -52,7 +58,9 @@ impl ToolHost {
     pub fn new(config: HostConfig) -> Result<Self, ToolError> {
         Ok(Self {
             inner: Arc::new(Inner {
-                http: http::client(&config.http, config.address_check.as_ref())?,
+                web: Web::new(&config)?,
+                components: Arc::new(ComponentRuntime::new(&config)),
+                powers: Mutex::default(),
                 wasm: WasmRuntime::new(config.wasm.clone())?,
                 tools: RwLock::default(),
                 config,
@@ -72,18 +80,18 @@ impl ToolHost {
         self.insert(vec![entry])
     }
 
-    /// Puts the tools of a server in place of those it had. Gives why some cannot be used: the others can.
-    pub fn replace_server(&self, server: &str, tools: Vec<Arc<dyn NativeTool>>) -> Vec<ToolError> {
+    /// Puts the tools of a server, or the skills, in place of those it had. Gives why some cannot be used: the others can.
+    pub fn replace_source(
+        &self,
+        source: &ToolSource,
+        tools: Vec<Arc<dyn NativeTool>>,
+    ) -> Vec<ToolError> {
         let mut held = self.write();
-        held.retain(
-            |_, entry| !matches!(&entry.spec.source, ToolSource::Server { name } if name == server),
-        );
+        held.retain(|_, entry| entry.spec.source != *source);
         let mut refused = Vec::new();
         for tool in tools {
             let mut spec = tool.spec();
-            spec.source = ToolSource::Server {
-                name: server.to_owned(),
-            };
+            spec.source = source.clone();
             let entry = Entry::new(spec, Transport::Native(tool));
             let added =
                 entry.and_then(|entry| add(&mut held, vec![entry], self.inner.config.max_tools));
@@ -186,14 +194,99 @@ impl ToolHost {
                 "the tool `{name}` belongs to another twin"
             )));
         }
+        self.execute_granted(name, caller, parameters).await
+    }
+
+    /// As [`ToolHost::execute`], for a caller that was granted the tool, whatever its owner.
+    ///
+    /// # Errors
+    /// As [`ToolHost::execute`].
+    pub async fn execute_granted(
+        &self,
+        name: &str,
+        caller: &Caller,
+        parameters: Value,
+    ) -> Result<Value, ToolError> {
+        let entry = self.entry(name)?;
         entry.schema.check(name, &parameters)?;
-        let limit = self.inner.config.call_timeout;
-        tokio::time::timeout(limit, self.dispatch(&entry, caller, parameters))
+        let limit = entry
+            .native()
+            .and_then(|tool| tool.timeout())
+            .unwrap_or(self.inner.config.call_timeout);
+        let result = tokio::time::timeout(limit, self.dispatch(&entry, caller, parameters))
             .await
             .unwrap_or_else(|_| {
                 let after_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
                 Err(ToolError::Timeout { after_ms })
-            })
+            });
+        let failure = result.as_ref().err().filter(|error| {
+            entry.spec.source != ToolSource::Native
+                && matches!(
+                    error,
+                    ToolError::Unreachable { .. } | ToolError::Timeout { .. }
+                )
+        });
+        *entry
+            .unreachable
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = failure.map(ToString::to_string);
+        result
+    }
+
+    /// Why the last call did not reach this tool, if it did not.
+    #[must_use]
+    pub fn unreachable(&self, name: &str) -> Option<String> {
+        self.entry(name)
+            .ok()?
+            .unreachable
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// Folders and addresses that a tool can reach, for a person to read.
+    #[must_use]
+    pub fn touches(&self, name: &str) -> Vec<String> {
+        match self.entry(name).as_ref().map(|entry| &entry.transport) {
+            Ok(Transport::Native(tool)) => tool.touches(),
+            Ok(Transport::Http(url)) => vec![url.to_string()],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Sets the powers that the plugin in `folder` gets when it is next loaded.
+    pub fn grant(&self, folder: PathBuf, powers: Powers) {
+        self.inner
+            .powers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(folder, powers);
+    }
+
+    pub(crate) fn powers(&self, folder: &Path) -> Powers {
+        self.inner
+            .powers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(folder)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    /// Its settings.
+    #[must_use]
+    pub fn config(&self) -> &HostConfig {
+        &self.inner.config
+    }
+
+    /// The web, as far as the egress rules allow.
+    #[must_use]
+    pub fn web(&self) -> &Web {
+        &self.inner.web
+    }
+
+    pub(crate) fn components(&self) -> &Arc<ComponentRuntime> {
+        &self.inner.components
     }
 
     async fn dispatch(
@@ -209,7 +302,7 @@ impl ToolHost {
                 let repeatable = entry.spec.annotations.repeatable();
                 http::check_literal(url, inner.config.address_check.as_ref())?;
                 http::post(
-                    &inner.http,
+                    &inner.web.client,
                     &inner.config.http,
                     url,
                     repeatable,
@@ -313,7 +406,15 @@ impl Entry {
             spec,
             schema,
             transport,
+            unreachable: Mutex::default(),
         })
+    }
+
+    fn native(&self) -> Option<&Arc<dyn NativeTool>> {
+        match &self.transport {
+            Transport::Native(tool) => Some(tool),
+            _ => None,
+        }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -355,6 +456,7 @@ fn taken(held: &ToolSpec) -> ToolError {
         ToolSource::Native => "a tool of this node".to_owned(),
         ToolSource::Plugin { name, .. } => format!("the plugin `{name}`"),
         ToolSource::Server { name } => format!("the server `{name}`"),
+        ToolSource::Skill => "a skill".to_owned(),
         ToolSource::Registered => "another owner's tool".to_owned(),
     };
     ToolError::denied(format!("the name `{}` is taken by {by}", held.name))

@@ -262,7 +262,7 @@ async fn refused(mut response: Response) -> ToolError {
 }
 
 /// The deepest causes say what happened; the outer layers only that something did.
-fn causes(error: &reqwest::Error) -> String {
+pub(crate) fn causes(error: &reqwest::Error) -> String {
     let mut text = Vec::new();
     let mut cause = error.source();
     while let Some(inner) = cause {

@@ -15,24 +15,33 @@
 //! | `host` | the registry and `execute` |
 //! | `http` | the HTTP transport and its retry rule |
 //! | `wasm` | the WebAssembly transport (core ABI) |
+//! | `component` | WebAssembly components (WASI 0.2) |
+//! | `process`, `library` | programs and shared libraries, each in a sandboxed process |
+//! | `web` | pages, under the egress rules |
 //! | `manifest` | `manifest.toml`, parsed and checked without touching the disk |
 //! | `discover` | the scan of a plugin directory |
 //!
-//! A guest gets no power: no WASI, no clock, no files, no network, only `pagi.register_tool`.
+//! A core module can only compute. Other plugins get the powers that the user granted, and no others.
 
+mod component;
 mod config;
 mod discover;
 mod error;
 mod host;
 mod http;
+pub mod library;
 mod manifest;
+mod process;
 mod schema;
 mod spec;
 mod wasm;
+mod web;
 
 pub use config::{AddressCheck, HostConfig, HttpLimits, WasmLimits};
 pub use discover::{Discovery, FailedPlugin, LoadedPlugin};
 pub use error::{ToolError, Violation};
 pub use host::ToolHost;
 pub use manifest::{Manifest, ManifestTool, PluginType};
+pub use process::run_program;
 pub use spec::{Annotations, Caller, NativeTool, ToolSource, ToolSpec};
+pub use web::{Page, Web};

@@ -33,9 +33,9 @@ pub enum PluginType {
     Wasm,
     /// An HTTP service that runs elsewhere.
     Http,
-    /// A program; needs powers no plugin is granted, so it is refused.
+    /// A program, run in a sandbox for each call.
     Binary,
-    /// A library loaded into this process; refused like `Binary`.
+    /// A shared library, loaded by a sandboxed process for each call.
     SharedLib,
 }
 
@@ -50,6 +50,10 @@ pub struct Manifest {
     pub plugin_type: PluginType,
     /// Module file, relative to the plugin folder, without `..`.
     pub wasm_path: PathBuf,
+    /// The program or library (`binary_path`, `lib_path`), by the same rules.
+    pub native_path: Option<PathBuf>,
+    /// The powers it asks for, in its author's words. This grants nothing.
+    pub needs: Vec<String>,
     /// Address of the tools that have none of their own (`http` only).
     pub url: Option<String>,
     /// The tools it describes; a WebAssembly plugin may register more from `init`.
@@ -86,6 +90,10 @@ struct RawPlugin {
     version: String,
     plugin_type: PluginType,
     wasm_path: Option<String>,
+    binary_path: Option<String>,
+    lib_path: Option<String>,
+    #[serde(default)]
+    needs: Vec<String>,
     #[serde(alias = "plugin_url")]
     url: Option<String>,
 }
@@ -142,6 +150,13 @@ impl Manifest {
             version: plugin.version,
             plugin_type: plugin.plugin_type,
             wasm_path: inner_path(plugin.wasm_path.as_deref().unwrap_or("plugin.wasm"))?,
+            native_path: plugin
+                .binary_path
+                .or(plugin.lib_path)
+                .as_deref()
+                .map(inner_path)
+                .transpose()?,
+            needs: plugin.needs,
             url: plugin.url,
             tools: raw.tools.into_iter().map(tool).collect::<Result<_, _>>()?,
         })
@@ -162,7 +177,7 @@ fn inner_path(text: &str) -> Result<PathBuf, ToolError> {
         .all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
     if text.is_empty() || text.contains('\0') || !inner {
         return Err(invalid(
-            "plugin.wasm_path must name a file inside the plugin folder, relative and without `..`",
+            "plugin.wasm_path, binary_path and lib_path must name a file inside the plugin folder, relative and without `..`",
         ));
     }
     Ok(path.to_owned())

@@ -31,7 +31,7 @@ pub struct ToolSpec {
     /// What callers may assume about its effects.
     #[serde(default)]
     pub annotations: Annotations,
-    /// Twin that registered the tool and alone may call it; `None` opens it to every twin.
+    /// Twin that registered the tool and may call it without a grant; `None` opens it to every twin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner_twin: Option<String>,
     /// How the tool came here. Set by the host; what a registration says here is ignored.
@@ -150,6 +150,8 @@ pub enum ToolSource {
         /// Its version, as the manifest writes it.
         version: String,
     },
+    /// An Agent Skill.
+    Skill,
     /// Of a server that runs beside the node, such as an MCP server.
     Server {
         /// Name of the server.
@@ -178,6 +180,16 @@ impl Caller {
 pub trait NativeTool: Send + Sync {
     /// What to register; asked for once.
     fn spec(&self) -> ToolSpec;
+
+    /// How long a call may take, if not as long as any other.
+    fn timeout(&self) -> Option<std::time::Duration> {
+        None
+    }
+
+    /// Folders and addresses it can reach, for a person to read.
+    fn touches(&self) -> Vec<String> {
+        Vec::new()
+    }
 
     /// Runs the tool. The parameters already fit the schema, and the host drops the call when
     /// its time is over.

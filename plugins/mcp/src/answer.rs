@@ -1,43 +1,67 @@
 //! What an MCP tool answers, as one JSON value.
 
-use rmcp::model::{CallToolResult, ContentBlock, ResourceContents};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use pagi_plugin_host::ToolError;
 use serde_json::{Value, json};
+
+/// A longer result is stored as a file.
+pub(crate) const MAX_RESULT_BYTES: usize = 256 * 1024;
+const MAX_FILES: usize = 64;
+
+/// Removes pictures, sounds and blobs from the result of a tool, resource or prompt; returns media types and bytes.
+pub(crate) fn take_files(result: &mut Value) -> Result<Vec<(Value, Vec<u8>)>, ToolError> {
+    let (mut open, mut files) = (vec![result], Vec::new());
+    while let Some(value) = open.pop() {
+        match value {
+            Value::Array(items) => open.extend(items.iter_mut().rev()),
+            Value::Object(block) => {
+                if let Some(Value::String(data)) =
+                    block.remove("data").or_else(|| block.remove("blob"))
+                {
+                    let bytes = STANDARD.decode(data).map_err(|error| {
+                        ToolError::failed(format!("a file in the answer is not base64: {error}"))
+                    })?;
+                    files.push((block.get("mimeType").cloned().unwrap_or_default(), bytes));
+                }
+                let inner = block.iter_mut().filter(|(key, _)| {
+                    ["content", "contents", "messages", "resource"].contains(&key.as_str())
+                });
+                open.extend(inner.map(|(_, value)| value));
+            }
+            _ => {}
+        }
+    }
+    if files.len() > MAX_FILES {
+        return Err(ToolError::failed(format!(
+            "the answer has more than {MAX_FILES} files"
+        )));
+    }
+    Ok(files)
+}
 
 /// The answer, or why the tool failed.
 ///
 /// Servers say the same in several forms: structured, as text, as JSON in a text. The structured one counts, unless
-/// there are pictures: then it holds them a second time.
-pub(crate) fn read(answer: CallToolResult) -> Result<Value, String> {
-    let mut has_data = false;
-    let texts = answer.content.iter().filter_map(|block| match block {
-        ContentBlock::Text(text) => Some(text.text.clone()),
-        ContentBlock::Image(image) => {
-            has_data = true;
-            Some(format!("({}, not shown)", image.mime_type))
-        }
-        ContentBlock::Audio(audio) => {
-            has_data = true;
-            Some(format!("({}, not shown)", audio.mime_type))
-        }
-        ContentBlock::Resource(embedded) => match &embedded.resource {
-            ResourceContents::TextResourceContents { text, .. } => Some(text.clone()),
-            _ => {
-                has_data = true;
-                Some("(a file, not shown)".to_owned())
-            }
-        },
-        ContentBlock::ResourceLink(link) => Some(link.uri.clone()),
-        _ => None,
+/// there are `files`: then it holds them a second time.
+pub(crate) fn read(mut answer: Value, files: Vec<Value>) -> Result<Value, ToolError> {
+    let blocks = answer["content"].as_array().into_iter().flatten();
+    let texts = blocks.filter_map(|block| {
+        ["/text", "/resource/text", "/uri"]
+            .iter()
+            .find_map(|at| block.pointer(at)?.as_str())
     });
     let text = texts.collect::<Vec<_>>().join("\n");
-    if answer.is_error == Some(true) {
-        return Err(match text.trim() {
+    if answer["isError"] == true {
+        return Err(ToolError::failed(match text.trim() {
             "" => "the tool failed and does not say why".to_owned(),
-            text => text.to_owned(),
-        });
+            text => format!("{text:.2000}"),
+        }));
     }
-    if let Some(value) = answer.structured_content.filter(|_| !has_data) {
-        return Ok(unwrapped(value));
+    if !files.is_empty() {
+        return Ok(json!({"text": text, "files": files}));
+    }
+    if let Some(value) = answer.get_mut("structuredContent") {
+        return Ok(unwrapped(value.take()));
     }
     let parsed = serde_json::from_str::<Value>(&text).ok();
     Ok(
@@ -63,8 +87,13 @@ fn unwrapped(value: Value) -> Value {
 mod tests {
     use super::*;
 
-    fn read_json(answer: Value) -> Result<Value, String> {
-        read(serde_json::from_value(answer).unwrap())
+    fn read_json(mut answer: Value) -> Result<Value, String> {
+        let files = take_files(&mut answer)
+            .unwrap()
+            .into_iter()
+            .map(|(kind, _)| kind)
+            .collect();
+        read(answer, files).map_err(|error| error.to_string())
     }
 
     #[test]

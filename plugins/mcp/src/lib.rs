@@ -1,12 +1,65 @@
-//! Tools of MCP servers (Model Context Protocol) that run as processes beside the node.
+//! The client for other people's MCP servers (Model Context Protocol), over stdio and Streamable HTTP.
 //!
-//! - [`Launch`]: how a server is started, in the words of everybody's `mcpServers`.
-//! - [`Server`]: one server: started when it is needed, ended when it is not, started again after it broke.
-//! - [`Described`]: a tool as its server describes it; [`tool`] makes one that a node can call.
+//! A [`Server`] is connected when it is needed, and again after it broke. [`tool`] turns what it offers into
+//! tools of the node. What it needs from the node is the [`Host`].
 
 mod answer;
+mod connection;
+mod http;
+mod process;
 mod server;
 mod tool;
 
-pub use server::{Launch, McpFault, Server};
+use std::{path::PathBuf, sync::Arc};
+
+use async_trait::async_trait;
+use pagi_api::approvals::Question;
+use pagi_plugin_host::ToolError;
+use serde_json::Value;
+pub use server::Server;
 pub use tool::{Described, tool};
+
+/// What a server's client needs from the node.
+#[async_trait]
+pub trait Host: Send + Sync {
+    /// The node's data directory, which servers may not read.
+    fn data_dir(&self) -> PathBuf;
+    /// An HTTP client for `url`.
+    ///
+    /// # Errors
+    /// [`ToolError::Denied`] if the egress rules forbid the address.
+    fn http(&self, url: &str) -> Result<reqwest::Client, ToolError>;
+    /// Asks the user; `None` if they decline or do not answer.
+    async fn ask(&self, server: &str, question: Question) -> Option<Value>;
+    /// Stores a file and returns its CID.
+    async fn store_file(&self, bytes: Vec<u8>) -> Result<String, ToolError>;
+    /// The server has other tools now.
+    async fn tools_changed(&self, server: &Arc<Server>, tools: Vec<Described>);
+    /// What [`Host::save_login`] stored for a server.
+    fn login(&self, server: &str) -> Option<Value>;
+    /// Stores a server's OAuth client and tokens durably.
+    async fn save_login(&self, server: &str, login: Value) -> Result<(), ToolError>;
+}
+
+/// Why a server did not do what was asked.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum McpFault {
+    /// It did not start, ended, or does not speak the protocol.
+    #[error("{0}")]
+    Broken(String),
+    /// It wants an OAuth login.
+    #[error("it wants you to log in")]
+    LoginRequired {
+        /// Its `WWW-Authenticate` header.
+        challenge: Option<String>,
+    },
+    /// This call failed; the server is still usable.
+    #[error(transparent)]
+    Call(#[from] ToolError),
+}
+
+impl McpFault {
+    fn broken(reason: impl std::fmt::Display) -> Self {
+        Self::Broken(reason.to_string())
+    }
+}

@@ -1,119 +1,65 @@
-//! One MCP server as a process.
+//! The life of one MCP server: connected when needed, ended when idle, retried with growing pauses.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
-    path::PathBuf,
-    process::Stdio,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     time::{Duration, Instant},
 };
 
-use rmcp::{
-    RoleClient, ServiceError,
-    model::CallToolRequestParams,
-    serve_client,
-    service::{Peer, RunningService},
-    transport::TokioChildProcess,
-};
-use serde::{Deserialize, Serialize};
+use pagi_api::mcp::{Launch, McpServer, ServerState};
+use pagi_plugin_host::ToolError;
 use serde_json::{Map, Value};
-use tokio::{
-    io::{AsyncBufReadExt, AsyncReadExt, BufReader},
-    process::{ChildStderr, Command},
+use tokio::time::{sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::{
+    Host, McpFault,
+    connection::{Connection, Listener},
+    http::Login,
+    process,
+    tool::{self, Described},
 };
 
-use crate::{answer::read, tool::Described};
+/// A server that was not used for so long is ended. Longer than any call may take.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(660);
+/// Servers announce one change several times, so the list is read after this pause.
+const LIST_CHANGE_DELAY: Duration = Duration::from_millis(500);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The first start may have to download the server.
-const START: Duration = Duration::from_secs(60);
-/// A server that was not needed for so long is ended.
-const IDLE: Duration = Duration::from_secs(600);
-/// What a server inherits. Everything else, and above all the node's keys, is its own business.
-const INHERITED: [&str; 11] = [
-    "HOME",
-    "LANG",
-    "LOGNAME",
-    "PATH",
-    "SHELL",
-    "TERM",
-    "TMPDIR",
-    "TZ",
-    "USER",
-    "XDG_CACHE_HOME",
-    "XDG_DATA_HOME",
-];
-/// The longest message of a server, bytes.
-const LONGEST: usize = 8 * 1024 * 1024;
-/// So many lines that a server wrote for people are kept.
-const LINES: usize = 6;
-/// And so much of each, bytes.
-const LINE: u64 = 400;
-
-/// How a server is started.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Launch {
-    /// The program.
-    pub command: String,
-    /// Its arguments.
-    #[serde(default)]
-    pub args: Vec<String>,
-    /// Environment variables to set, besides PATH, HOME and the like.
-    #[serde(default)]
-    pub env: BTreeMap<String, String>,
-    /// The folder it works in.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cwd: Option<PathBuf>,
+/// The pause before the next start. A single crash costs none.
+fn restart_pause(failures: u32) -> Duration {
+    Duration::from_secs(failures.checked_sub(2).map_or(0, |more| 1 << more.min(5)))
 }
 
-/// Why a server did not do what was asked.
-#[derive(Clone, Debug, thiserror::Error)]
-pub enum McpFault {
-    /// The program cannot be started.
-    #[error("`{command}` cannot be started: {reason}")]
-    NotStarted {
-        /// The program.
-        command: String,
-        /// Why not.
-        reason: String,
-    },
-    /// It ended, or does not speak the protocol.
-    #[error("the MCP server `{server}` broke off: {reason}{said}")]
-    Broken {
-        /// Its name.
-        server: String,
-        /// What was seen.
-        reason: String,
-        /// What it wrote for people last.
-        said: String,
-    },
-    /// The tool says that it failed.
-    #[error("{0}")]
-    Tool(String),
-}
-
-struct Running {
-    service: RunningService<RoleClient, ()>,
-    used: Instant,
+#[derive(Default)]
+struct State {
+    connection: Option<Arc<Connection>>,
+    last_used: Option<Instant>,
+    /// Failures in a row.
+    failures: u32,
+    fault: Option<(Instant, McpFault)>,
+    login: Option<(String, AbortOnDropHandle<()>)>,
 }
 
 /// One MCP server.
 pub struct Server {
     name: String,
     launch: Launch,
-    running: tokio::sync::Mutex<Option<Running>>,
-    /// The last lines that it wrote for people.
-    said: Arc<Mutex<VecDeque<String>>>,
+    pub(crate) host: Arc<dyn Host>,
+    state: Mutex<State>,
+    /// Held while it starts, so that calls share one process.
+    starting: tokio::sync::Mutex<()>,
 }
 
 impl Server {
     /// A server that is not started yet.
     #[must_use]
-    pub fn new(name: impl Into<String>, launch: Launch) -> Arc<Self> {
+    pub fn new(name: impl Into<String>, launch: Launch, host: Arc<dyn Host>) -> Arc<Self> {
         Arc::new(Self {
             name: name.into(),
             launch,
-            running: tokio::sync::Mutex::default(),
-            said: Arc::default(),
+            host,
+            state: Mutex::default(),
+            starting: tokio::sync::Mutex::default(),
         })
     }
 
@@ -123,175 +69,248 @@ impl Server {
         &self.name
     }
 
-    /// The tools that it has now. Starts it where it does not run.
-    ///
-    /// # Errors
-    /// [`McpFault`].
-    pub async fn tools(self: &Arc<Self>) -> Result<Vec<Described>, McpFault> {
-        let peer = self.peer().await?;
-        let tools = peer.list_all_tools().await;
-        let tools = tools.map_err(|error| self.broken(&error.to_string()))?;
-        Ok(tools.into_iter().map(Described::from).collect())
+    /// How it is reached.
+    #[must_use]
+    pub fn launch(&self) -> &Launch {
+        &self.launch
     }
 
-    /// Calls a tool. Starts the server where it does not run. A call whose fate is unknown is not repeated.
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// What it can change or reach, for a person to read.
+    pub(crate) fn touches(&self) -> Vec<String> {
+        if let Some(url) = &self.launch.url {
+            return vec![url.clone()];
+        }
+        if self.launch.no_sandbox {
+            return vec![pagi_sandbox::UNLIMITED.to_owned()];
+        }
+        process::sandbox(&self.launch, &self.host.data_dir()).describe()
+    }
+
+    /// How it is doing, without its tools.
+    #[must_use]
+    pub fn view(&self) -> McpServer {
+        let (launch, state) = (&self.launch, self.state());
+        let open = state
+            .connection
+            .as_ref()
+            .filter(|connection| connection.is_open());
+        McpServer {
+            name: self.name.clone(),
+            command: std::iter::once(launch.url.as_ref().unwrap_or(&launch.command))
+                .chain(&launch.args)
+                .cloned()
+                .collect(),
+            env: launch
+                .env
+                .keys()
+                .chain(launch.headers.keys())
+                .cloned()
+                .collect(),
+            state: match (&state.fault, open) {
+                (Some((_, McpFault::LoginRequired { .. })), _) => ServerState::LoginRequired,
+                (Some(_), _) => ServerState::Failed,
+                (None, Some(_)) => ServerState::Running,
+                (None, None) => ServerState::Idle,
+            },
+            error: state.fault.as_ref().map(|(_, fault)| fault.to_string()),
+            sandboxed: process::is_sandboxed(launch),
+            touches: self.touches(),
+            progress: open.and_then(|open| open.service.service().progress.borrow().clone()),
+            login_url: state.login.as_ref().map(|(url, _)| url.clone()),
+            ..McpServer::default()
+        }
+    }
+
+    /// Reads its tools without any restart pause. If it wants a login, one begins ([`McpServer::login_url`]) and
+    /// this returns `None`; the tools then go to [`Host::tools_changed`].
     ///
     /// # Errors
     /// [`McpFault`].
-    pub async fn call(
+    pub async fn probe(self: &Arc<Self>) -> Result<Option<Vec<Described>>, McpFault> {
+        self.state().failures = 0;
+        let before = self.state().fault.clone();
+        let listed = match before {
+            // A call may need more rights than the list does.
+            Some((_, fault @ McpFault::LoginRequired { .. })) => Err(fault),
+            _ => self.tools().await,
+        };
+        let (Err(McpFault::LoginRequired { challenge }), Some(url)) = (&listed, &self.launch.url)
+        else {
+            return listed.map(Some);
+        };
+        let login = Box::pin(Login::begin(self, url, challenge.as_deref())).await?;
+        self.state().login = Some((
+            login.url(),
+            AbortOnDropHandle::new(tokio::spawn(self.clone().await_login(login))),
+        ));
+        Ok(None)
+    }
+
+    async fn await_login(self: Arc<Self>, login: Login) {
+        match timeout(LOGIN_TIMEOUT, login.finish()).await {
+            Ok(Ok(())) => {
+                if let Ok(tools) = self.tools().await {
+                    self.host.tools_changed(&self, tools).await;
+                }
+            }
+            Ok(Err(fault)) => self.record(&fault),
+            Err(_) => {}
+        }
+        self.state().login = None;
+    }
+
+    async fn tools(self: &Arc<Self>) -> Result<Vec<Described>, McpFault> {
+        let (connection, _) = self.connection().await?;
+        self.settle(&connection, 0, tool::list(&connection).await)
+            .await
+    }
+
+    /// Calls a tool. A call whose fate is unknown is not repeated.
+    pub(crate) async fn call(
         self: &Arc<Self>,
-        tool: &str,
+        wanted: &Described,
         parameters: Map<String, Value>,
     ) -> Result<Value, McpFault> {
-        let peer = self.peer().await?;
-        let asked = CallToolRequestParams::new(tool.to_owned()).with_arguments(parameters);
-        match peer.call_tool(asked).await {
-            Ok(answer) => read(answer).map_err(|why| McpFault::Tool(self.with_said(why))),
-            Err(ServiceError::McpError(error)) => Err(McpFault::Tool(error.message.to_string())),
-            Err(error) => {
-                self.end().await;
-                Err(self.broken(&error.to_string()))
+        let (connection, is_new) = self.connection().await?;
+        if is_new {
+            // It may be another version than the one whose tools the user approved.
+            let listed = tool::list(&connection).await;
+            let tools = match listed {
+                Ok(tools) => tools,
+                failed => self.settle(&connection, 0, failed).await?,
+            };
+            let is_same = tools.contains(wanted);
+            self.host.tools_changed(self, tools).await;
+            if !is_same {
+                return Err(ToolError::failed(
+                    "the server has changed this tool, so it was not called; try again",
+                )
+                .into());
             }
         }
+        let position = connection.stderr.position();
+        let result = tool::call(&connection, &*self.host, wanted, parameters).await;
+        self.settle(&connection, position, result).await
     }
 
-    /// Ends the process, with all that it started.
+    /// Notes how a request went, and adds to a failure what the server wrote since `position`.
+    async fn settle<T>(
+        &self,
+        connection: &Arc<Connection>,
+        position: usize,
+        result: Result<T, McpFault>,
+    ) -> Result<T, McpFault> {
+        let fault = match result {
+            Ok(value) => {
+                let mut state = self.state();
+                (state.failures, state.fault) = (0, None);
+                return Ok(value);
+            }
+            Err(McpFault::Call(ToolError::Failed { message })) => {
+                return Err(
+                    ToolError::failed(connection.stderr.explain(message, position).await).into(),
+                );
+            }
+            Err(McpFault::Broken(reason)) => {
+                McpFault::Broken(connection.stderr.explain(reason, position).await)
+            }
+            Err(fault) => fault,
+        };
+        // Calls that fail together count once. Those still running keep the old connection until they end.
+        let current = self
+            .state()
+            .connection
+            .take_if(|current| Arc::ptr_eq(current, connection));
+        if current.is_some() {
+            self.record(&fault);
+        }
+        Err(fault)
+    }
+
+    fn record(&self, fault: &McpFault) {
+        let mut state = self.state();
+        state.failures += u32::from(matches!(fault, McpFault::Broken(_)));
+        state.fault = Some((Instant::now(), fault.clone()));
+    }
+
+    /// Ends the connection, and the process with all that it started.
     pub async fn end(&self) {
-        // One that is being started ends with whoever waits for it.
-        let Ok(mut running) = self.running.try_lock() else {
-            return;
-        };
-        if let Some(running) = running.take()
-            && let Err(error) = running.service.cancel().await
-        {
-            tracing::debug!(server = self.name, %error, "an MCP server was ended");
+        self.state().login = None;
+        let connection = self.state().connection.take();
+        if let Some(connection) = connection {
+            connection.close().await;
         }
     }
 
-    async fn peer(self: &Arc<Self>) -> Result<Peer<RoleClient>, McpFault> {
-        let mut slot = self.running.lock().await;
-        let runs = |running: &&mut Running| {
-            !running.service.is_closed() && !running.service.peer().is_transport_closed()
-        };
-        if let Some(running) = slot.as_mut().filter(runs) {
-            running.used = Instant::now();
-            return Ok(running.service.peer().clone());
-        }
-        *slot = None;
-        let service = self.start().await?;
-        let peer = service.peer().clone();
-        *slot = Some(Running {
-            service,
-            used: Instant::now(),
-        });
-        drop(slot);
-        tokio::spawn(end_when_idle(Arc::downgrade(self)));
-        Ok(peer)
-    }
-
-    async fn start(&self) -> Result<RunningService<RoleClient, ()>, McpFault> {
-        self.lines().clear();
-        let mut command = Command::new(&self.launch.command);
-        command.args(&self.launch.args).env_clear();
-        for name in INHERITED {
-            if let Some(value) = std::env::var_os(name) {
-                command.env(name, value);
+    /// The open connection, and whether it was opened just now.
+    async fn connection(self: &Arc<Self>) -> Result<(Arc<Connection>, bool), McpFault> {
+        let _one = self.starting.lock().await;
+        let pause = {
+            let mut state = self.state();
+            state.last_used = Some(Instant::now());
+            if let Some(open) = state
+                .connection
+                .clone()
+                .filter(|connection| connection.is_open())
+            {
+                return Ok((open, false));
             }
-        }
-        command.envs(&self.launch.env);
-        if let Some(folder) = &self.launch.cwd {
-            command.current_dir(folder);
-        }
+            state.connection = None;
+            state
+                .fault
+                .as_ref()
+                .map(|(at, _)| restart_pause(state.failures).saturating_sub(at.elapsed()))
+        };
+        sleep(pause.unwrap_or_default()).await;
         tracing::info!(server = self.name, "starting an MCP server");
-        let started = TokioChildProcess::builder(command)
-            .stderr(Stdio::piped())
-            .max_line_length(LONGEST)
-            .spawn();
-        let (process, stderr) = started.map_err(|error| McpFault::NotStarted {
-            command: self.launch.command.clone(),
-            reason: error.to_string(),
-        })?;
-        if let Some(stderr) = stderr {
-            tokio::spawn(listen(stderr, self.said.clone()));
-        }
-        // With `initialize`, which every server knows, and never with another try in the same process: the first
-        // request settles how it speaks.
-        match tokio::time::timeout(START, serve_client((), process)).await {
-            Ok(Ok(service)) => Ok(service),
-            Ok(Err(error)) => {
-                // What it says of why comes through another pipe.
-                tokio::time::sleep(Duration::from_millis(200)).await;
-                Err(self.broken(&error.to_string()))
-            }
-            Err(_) => Err(self.broken(&format!("no answer within {} s", START.as_secs()))),
-        }
-    }
-
-    fn lines(&self) -> std::sync::MutexGuard<'_, VecDeque<String>> {
-        self.said.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// `why`, with what the server wrote for people.
-    fn with_said(&self, why: String) -> String {
-        // Many servers write the same for both.
-        let lines: Vec<String> = self.lines().drain(..).collect();
-        let new = |line: &String| !line.contains(&why) && !why.contains(line);
-        let said: Vec<String> = lines.into_iter().filter(new).collect();
-        match said.is_empty() {
-            true => why,
-            false => format!("{why} (it also said: {})", said.join(" / ")),
-        }
-    }
-
-    fn broken(&self, reason: &str) -> McpFault {
-        let said: Vec<String> = self.lines().iter().cloned().collect();
-        let said = match said.as_slice() {
-            [] => String::new(),
-            said => format!("; it said: {}", said.join(" / ")),
-        };
-        McpFault::Broken {
-            server: self.name.clone(),
-            reason: reason.to_owned(),
-            said,
-        }
+        let connection = Arc::new(
+            Connection::open(self)
+                .await
+                .inspect_err(|fault| self.record(fault))?,
+        );
+        self.state().connection = Some(connection.clone());
+        tokio::spawn(watch(
+            Arc::downgrade(self),
+            Arc::downgrade(&connection),
+            connection.service.service().clone(),
+        ));
+        Ok((connection, true))
     }
 }
 
-/// Keeps the last lines of what a server writes for people.
-async fn listen(stderr: ChildStderr, said: Arc<Mutex<VecDeque<String>>>) {
-    let mut stderr = BufReader::new(stderr);
+/// Follows changes of the tool list, and ends the connection when it is idle.
+async fn watch(server: Weak<Server>, connection: Weak<Connection>, listener: Arc<Listener>) {
     loop {
-        let mut line = Vec::new();
-        let read = (&mut stderr).take(LINE).read_until(b'\n', &mut line).await;
-        if !matches!(read, Ok(1..)) {
-            return;
-        }
-        let line = String::from_utf8_lossy(&line).trim().to_owned();
-        if !line.is_empty() {
-            let mut said = said.lock().unwrap_or_else(PoisonError::into_inner);
-            said.push_back(line);
-            if said.len() > LINES {
-                said.pop_front();
-            }
-        }
-    }
-}
-
-async fn end_when_idle(server: std::sync::Weak<Server>) {
-    loop {
-        tokio::time::sleep(IDLE / 4).await;
-        let Some(server) = server.upgrade() else {
-            return;
-        };
-        let used = server
-            .running
-            .lock()
+        let changed = timeout(IDLE_TIMEOUT / 4, listener.tools_changed.notified())
             .await
-            .as_ref()
-            .map(|running| running.used);
-        match used {
-            Some(used) if used.elapsed() < IDLE => {}
-            _ => return server.end().await,
+            .is_ok();
+        sleep(LIST_CHANGE_DELAY).await;
+        let Some((server, connection)) = server.upgrade().zip(connection.upgrade()) else {
+            return;
+        };
+        if server
+            .state()
+            .last_used
+            .is_some_and(|at| at.elapsed() > IDLE_TIMEOUT)
+        {
+            return server.end().await;
         }
+        if changed && let Ok(tools) = tool::list(&connection).await {
+            server.host.tools_changed(&server, tools).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn pauses_grow_from_the_second_failure_up_to_a_limit() {
+        let pauses =
+            [0, 1, 2, 3, 4, u32::MAX].map(|failures| super::restart_pause(failures).as_secs());
+        assert_eq!(pauses, [0, 0, 1, 2, 4, 32]);
     }
 }

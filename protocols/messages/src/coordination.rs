@@ -126,6 +126,17 @@ pub enum Coordination {
         /// Milliseconds since the Unix epoch.
         timestamp: u64,
     },
+    /// An event that a user shares with the swarm.
+    SharedEvent {
+        /// Its id on the sender's node.
+        id: String,
+        /// Its type. Receivers ignore all but custom types, so nobody can forge a node's own events.
+        event_type: crate::EventType,
+        /// The details.
+        payload: Value,
+        /// Milliseconds since the Unix epoch.
+        timestamp: u64,
+    },
     /// A new playbook revision can be fetched.
     PlaybookUpdate {
         /// The revision.
@@ -190,6 +201,7 @@ impl Coordination {
         match self {
             Self::TwinOnline(presence) => presence.timestamp,
             Self::NodeOnline { timestamp, .. }
+            | Self::SharedEvent { timestamp, .. }
             | Self::TaskBroadcast { timestamp, .. }
             | Self::PlaybookUpdate { timestamp, .. }
             | Self::ArtifactPublished { timestamp, .. }

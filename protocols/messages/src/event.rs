@@ -9,18 +9,21 @@ macro_rules! event_types {
     ($($variant:ident => $name:literal, $doc:literal;)*) => {
         /// The kinds of event a node records.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[serde(try_from = "String", into = "String")]
         pub enum EventType {
-            $(#[doc = $doc] #[serde(rename = $name)] $variant,)*
+            $(#[doc = $doc] $variant,)*
+            /// A type that a user named.
+            Custom(arrayvec::ArrayString<64>),
         }
 
         impl EventType {
-            /// Every kind, in the order of the contract.
+            /// The node's own kinds, in the order of the contract.
             pub const ALL: &'static [EventType] = &[$(EventType::$variant,)*];
 
             /// The name on the wire.
             #[must_use]
-            pub const fn as_str(self) -> &'static str {
-                match self { $(EventType::$variant => $name,)* }
+            pub fn as_str(&self) -> &str {
+                match self { $(EventType::$variant => $name,)* EventType::Custom(name) => name }
             }
         }
 
@@ -30,7 +33,7 @@ macro_rules! event_types {
             fn from_str(text: &str) -> Result<Self, UnknownEventType> {
                 match text {
                     $($name => Ok(EventType::$variant),)*
-                    other => Err(UnknownEventType(other.chars().take(64).collect())),
+                    other => custom(other).ok_or_else(|| UnknownEventType(other.chars().take(64).collect())),
                 }
             }
         }
@@ -59,9 +62,31 @@ event_types! {
     TwinOnline => "twin_online", "A twin announced itself.";
 }
 
-/// A name that is not one of [`EventType::ALL`].
+fn custom(name: &str) -> Option<EventType> {
+    let is_plain = |c: char| matches!(c, 'a'..='z' | '0'..='9' | '_' | '.' | '-');
+    let fits = name.starts_with(|c: char| c.is_ascii_lowercase()) && name.chars().all(is_plain);
+    name.parse().ok().filter(|_| fits).map(EventType::Custom)
+}
+
+impl TryFrom<String> for EventType {
+    type Error = UnknownEventType;
+
+    fn try_from(name: String) -> Result<Self, UnknownEventType> {
+        name.parse()
+    }
+}
+
+impl From<EventType> for String {
+    fn from(kind: EventType) -> Self {
+        kind.as_str().to_owned()
+    }
+}
+
+/// A name that does not match `[a-z][a-z0-9_.-]{0,63}`.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("unknown event type `{0}`")]
+#[error(
+    "`{0}` is no event type: use a small letter, then up to 63 small letters, digits, `_`, `.` or `-`"
+)]
 pub struct UnknownEventType(String);
 
 impl std::fmt::Display for EventType {
@@ -73,8 +98,8 @@ impl std::fmt::Display for EventType {
 /// One entry of the event log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// Unique id.
-    pub id: Uuid,
+    /// A UUID, or the id its publisher gave.
+    pub id: String,
     /// The kind.
     pub event_type: EventType,
     /// When, RFC 3339 in UTC.
@@ -104,7 +129,7 @@ impl Event {
         payload: Value,
     ) -> Self {
         Self {
-            id,
+            id: id.to_string(),
             event_type,
             ts: rfc3339(now),
             twin_id: None,
@@ -160,7 +185,7 @@ mod tests {
             assert_eq!(kind.as_str().parse::<EventType>().unwrap(), *kind);
             assert_eq!(serde_json::to_value(kind).unwrap(), kind.as_str());
         }
-        assert!("nonsense".parse::<EventType>().is_err());
+        assert!("Non sense".parse::<EventType>().is_err());
     }
 
     #[test]

@@ -293,6 +293,8 @@ mod tests {
         check.problem = Some("bad signature".into());
         assert!(playbook(&check).detail.contains("bad signature"));
         let broken = Plugin {
+            needs: Vec::new(),
+            powers: Vec::new(),
             installed: false,
             name: "p".into(),
             version: String::new(),

@@ -3,25 +3,16 @@
 use axum::{Json, extract::State};
 use pagi_api::{
     ApiError, Thing,
-    approvals::{AnswerApproval, Approval, Approvals},
+    approvals::{AnswerApproval, Approval, Approvals, ToolRule},
 };
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use super::{Api, Route};
 use crate::{
-    extract::{JsonObject, Params, Segment},
+    extract::{JsonObject, Segment},
     failure::Failure,
 };
 
 const TAG: &str = "tools";
-
-/// Whose rule is meant.
-#[derive(Debug, Deserialize, schemars::JsonSchema)]
-struct Of {
-    /// The twin.
-    twin_id: String,
-}
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
@@ -32,15 +23,18 @@ pub(super) fn routes() -> Vec<Route> {
         Route::post("/approvals/{approval}", answer)
             .about(TAG, "Have a call made, or not")
             .detail(
-                "`yes` and `no` are for this call, `always` and `never` for the tool as well. 409 where it waits \
+                "`once` and `no` are for this call, `always` and `never` for the tool as well. 409 where it waits \
                  no longer.",
             )
-            .takes::<AnswerApproval>(r#"{"answer":"yes"}"#)
+            .takes::<AnswerApproval>(r#"{"decision":"once"}"#)
             .gives::<Approval>(),
         Route::delete("/rules/{tool_name}", forget)
-            .about(TAG, "Forget what was said of a twin's tool for good")
-            .query::<Of>()
-            .gives::<Value>(),
+            .about(TAG, "Remove the rules with this id or tool pattern")
+            .gives::<Vec<ToolRule>>(),
+        Route::post("/rules", add_rule)
+            .about(TAG, "Allow or deny all calls that match")
+            .takes::<ToolRule>(r#"{"tool":"files__read_*","allowed":true}"#)
+            .gives::<ToolRule>(),
     ]
 }
 
@@ -57,14 +51,19 @@ async fn answer(
         what: Thing::Approval,
         id,
     })?;
-    Ok(Json(api.node.answer(number, request.answer).await?))
+    Ok(Json(api.node.answer(number, request).await?))
 }
 
 async fn forget(
     State(api): State<Api>,
-    Segment(tool): Segment,
-    Params(of): Params<Of>,
-) -> Result<Json<Value>, Failure> {
-    api.node.forget_rule(&of.twin_id, &tool).await?;
-    Ok(Json(json!({"forgotten": tool})))
+    Segment(which): Segment,
+) -> Result<Json<Vec<ToolRule>>, Failure> {
+    Ok(Json(api.node.forget_rules(&which).await?))
+}
+
+async fn add_rule(
+    State(api): State<Api>,
+    JsonObject(rule): JsonObject<ToolRule>,
+) -> Result<Json<ToolRule>, Failure> {
+    Ok(Json(api.node.add_rule(rule).await?))
 }

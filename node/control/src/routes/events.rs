@@ -123,8 +123,8 @@ fn logged_event(_: &mut SchemaGenerator) -> Value {
         "required": ["seq", "id", "event_type", "ts", "source", "payload"],
         "properties": {
             "seq": { "type": "integer", "minimum": 0, "description": "Place in the log." },
-            "id": { "type": "string", "format": "uuid" },
-            "event_type": { "enum": types },
+            "id": { "type": "string" },
+            "event_type": { "type": "string", "examples": types },
             "ts": { "type": "string", "format": "date-time" },
             "twin_id": { "type": "string", "description": "The twin it is about." },
             "subject": { "type": "string", "description": "What it is about, if not a twin." },
@@ -238,7 +238,7 @@ fn filter(
                     detail: error.to_string(),
                     violations: vec![Violation {
                         path: "/event_type".into(),
-                        message: "is not one of the event types".into(),
+                        message: "is no name of an event type".into(),
                     }],
                 })
         })

@@ -27,6 +27,9 @@ pub(super) fn routes() -> Vec<Route> {
             )
             .creates()
             .gives::<McpServer>(),
+        Route::post("/mcp/servers/{server}/test", test)
+            .about(TAG, "Read an MCP server's tools again, or begin its login")
+            .gives::<McpServer>(),
         Route::delete("/mcp/servers/{server}", remove)
             .about(TAG, "End an MCP server and take its tools away")
             .gives::<McpServer>(),
@@ -50,4 +53,8 @@ async fn remove(
     Segment(name): Segment,
 ) -> Result<Json<McpServer>, Failure> {
     Ok(Json(api.node.remove_mcp_server(&name).await?))
+}
+
+async fn test(State(api): State<Api>, Segment(name): Segment) -> Result<Json<McpServer>, Failure> {
+    Ok(Json(api.node.test_mcp_server(&name).await?))
 }

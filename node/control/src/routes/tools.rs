@@ -1,8 +1,10 @@
 //! The tool gateway and plugins.
 
+use std::path::PathBuf;
+
 use axum::{Json, extract::State, http::StatusCode};
 use pagi_api::tools::{
-    AllowTool, ExecuteTool, InstallPlugin, Plugin, RegisterTool, Tool, ToolResult,
+    AllowTool, ExecuteTool, InstallPlugin, Plugin, RegisterTool, SetFolder, Tool, ToolResult,
 };
 
 use serde_json::Value;
@@ -47,6 +49,13 @@ pub(super) fn routes() -> Vec<Route> {
             .takes::<ExecuteTool>(r#"{"parameters":{"expression":"6*7"}}"#)
             .or_nothing()
             .gives::<ToolResult>(),
+        Route::get("/folders", folders)
+            .about(TAG, "List the folders that are open to the file tools")
+            .gives::<Vec<PathBuf>>(),
+        Route::post("/folders", set_folder)
+            .about(TAG, "Open or close a folder")
+            .takes::<SetFolder>(r#"{"path":"/home/me/notes","open":true}"#)
+            .gives::<Vec<PathBuf>>(),
         Route::get("/plugins", plugins)
             .about(TAG, "List the plugins found, loaded or not")
             .gives::<Vec<Plugin>>(),
@@ -125,4 +134,15 @@ async fn install(
 
 async fn remove(State(api): State<Api>, Segment(name): Segment) -> Result<Json<Plugin>, Failure> {
     Ok(Json(api.node.remove_plugin(&name).await?))
+}
+
+async fn folders(State(api): State<Api>) -> Result<Json<Vec<PathBuf>>, Failure> {
+    Ok(Json(api.node.folders().await?))
+}
+
+async fn set_folder(
+    State(api): State<Api>,
+    JsonObject(request): JsonObject<SetFolder>,
+) -> Result<Json<Vec<PathBuf>>, Failure> {
+    Ok(Json(api.node.set_folder(request).await?))
 }

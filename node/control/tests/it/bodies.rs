@@ -112,7 +112,7 @@ async fn json_of_the_wrong_shape_is_422_and_names_the_field() {
         .problem(422, "invalid");
     server
         .client()
-        .get("/events?event_type=x")
+        .get("/events?event_type=X")
         .await
         .problem(422, "invalid");
     assert!(server.node.writes().is_empty());

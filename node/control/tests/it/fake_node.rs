@@ -366,6 +366,7 @@ impl Node for FakeNode {
         }
         self.wrote("register_tool");
         Ok(Tool {
+            unreachable: None,
             definition: request.tool,
             source: "registered".into(),
             twin_id: request.twin_id,
@@ -383,41 +384,6 @@ impl Node for FakeNode {
         Ok(vec![shape(
             json!({ "name": "calculator", "source": "native", "allowed": allowed }),
         )])
-    }
-
-    async fn mcp_servers(&self) -> Result<Vec<McpServer>, ApiError> {
-        Ok(Vec::new())
-    }
-
-    async fn add_mcp_server(&self, request: AddMcpServer) -> Result<McpServer, ApiError> {
-        self.wrote("add_mcp_server");
-        Ok(shape(
-            json!({"name": request.name, "command": [request.command], "tools": []}),
-        ))
-    }
-
-    async fn remove_mcp_server(&self, name: &str) -> Result<McpServer, ApiError> {
-        self.wrote("remove_mcp_server");
-        Ok(shape(
-            json!({"name": name, "command": ["npx"], "tools": []}),
-        ))
-    }
-
-    async fn approvals(&self) -> Result<Approvals, ApiError> {
-        Ok(Approvals::default())
-    }
-
-    async fn answer(&self, id: u64, _: Answer) -> Result<Approval, ApiError> {
-        self.wrote("answer");
-        Ok(shape(json!({
-            "id": id, "twin_id": "t1", "tool": "calculator", "parameters": {}, "goal": "g",
-            "asked_at": "", "expires_at": "", "state": "done",
-        })))
-    }
-
-    async fn forget_rule(&self, _: &str, _: &str) -> Result<(), ApiError> {
-        self.wrote("forget_rule");
-        Ok(())
     }
 
     async fn allow_tool(&self, twin_id: &str, request: AllowTool) -> Result<Tool, ApiError> {
@@ -783,5 +749,58 @@ impl Node for FakeNode {
             what: Thing::Document,
             id: cid.into(),
         })
+    }
+}
+
+#[async_trait]
+impl ToolAccess for FakeNode {
+    async fn mcp_servers(&self) -> Result<Vec<McpServer>, ApiError> {
+        Ok(Vec::new())
+    }
+
+    async fn add_mcp_server(&self, request: AddMcpServer) -> Result<McpServer, ApiError> {
+        self.wrote("add_mcp_server");
+        Ok(shape(
+            json!({"name": request.name, "command": [request.launch.command], "tools": []}),
+        ))
+    }
+
+    async fn remove_mcp_server(&self, name: &str) -> Result<McpServer, ApiError> {
+        self.wrote("remove_mcp_server");
+        Ok(shape(
+            json!({"name": name, "command": ["npx"], "tools": []}),
+        ))
+    }
+
+    async fn approvals(&self) -> Result<Approvals, ApiError> {
+        Ok(Approvals::default())
+    }
+
+    async fn answer(&self, id: u64, _: AnswerApproval) -> Result<Approval, ApiError> {
+        self.wrote("answer");
+        Ok(shape(json!({
+            "id": id, "twin_id": "t1", "tool": "calculator", "parameters": {}, "goal": "g",
+            "asked_at": "", "expires_at": "", "state": "done",
+        })))
+    }
+
+    async fn add_rule(&self, rule: ToolRule) -> Result<ToolRule, ApiError> {
+        Ok(rule)
+    }
+
+    async fn forget_rules(&self, which: &str) -> Result<Vec<ToolRule>, ApiError> {
+        Ok(vec![shape(json!({"tool": which, "allowed": true}))])
+    }
+
+    async fn test_mcp_server(&self, name: &str) -> Result<McpServer, ApiError> {
+        Ok(shape(json!({"name": name})))
+    }
+
+    async fn folders(&self) -> Result<Vec<std::path::PathBuf>, ApiError> {
+        Ok(Vec::new())
+    }
+
+    async fn set_folder(&self, request: SetFolder) -> Result<Vec<std::path::PathBuf>, ApiError> {
+        Ok(vec![request.path])
     }
 }

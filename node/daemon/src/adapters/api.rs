@@ -12,8 +12,7 @@ use async_trait::async_trait;
 use futures::StreamExt;
 use pagi_api::{
     ApiError, EventFilter, EventStream, LoggedEvent, Node, PublishEvent, PublishedEvent, Thing,
-    approvals::*, goal::*, mcp::*, membership::*, messages::*, parse_cid, swarm::*, tools::*,
-    twins::*, work::*,
+    goal::*, membership::*, messages::*, parse_cid, swarm::*, tools::*, twins::*, work::*,
 };
 use pagi_hive::{Hive, review};
 use pagi_mail::MailboxServer;
@@ -30,7 +29,6 @@ use super::{
     announcements::Board,
     gateway::Gateway,
     last_seen::Heard,
-    mcp_servers::McpServers,
     reach,
     views::{filter, logged, shared_task},
     work::{Market, keeps_secrets},
@@ -49,7 +47,7 @@ pub struct PagiNode {
     pub(super) hive: Hive,
     pub(super) mind: Mind,
     pub(super) gateway: Arc<Gateway>,
-    pub(super) mcp_servers: McpServers,
+    pub(super) mcp_servers: Arc<pagi_gateway::McpServers>,
     pub(super) market: Market,
     pub(super) gate: Gate,
     pub(super) relays: bool,
@@ -197,46 +195,12 @@ impl Node for PagiNode {
         self.call(name, request).await
     }
 
-    async fn approvals(&self) -> Result<Approvals, ApiError> {
-        Ok(self.mind.approvals()?)
-    }
-
-    async fn answer(&self, id: u64, answer: Answer) -> Result<Approval, ApiError> {
-        Ok(self.mind.decide(id, answer).await?)
-    }
-
-    async fn forget_rule(&self, twin_id: &str, tool: &str) -> Result<(), ApiError> {
-        if self.mind.forget_rule(twin_id, tool).await? {
-            return Ok(());
-        }
-        Err(ApiError::NotFound {
-            what: Thing::ToolRule,
-            id: tool.to_owned(),
-        })
-    }
-
-    async fn mcp_servers(&self) -> Result<Vec<McpServer>, ApiError> {
-        self.mcp_servers.list()
-    }
-
-    async fn add_mcp_server(&self, request: AddMcpServer) -> Result<McpServer, ApiError> {
-        let server = self.mcp_servers.add(request).await?;
-        self.announce_twins().await?;
-        Ok(server)
-    }
-
-    async fn remove_mcp_server(&self, name: &str) -> Result<McpServer, ApiError> {
-        let server = self.mcp_servers.remove(name).await?;
-        self.announce_twins().await?;
-        Ok(server)
-    }
-
     async fn plugins(&self) -> Result<Vec<Plugin>, ApiError> {
         Ok(self.gateway.plugins().await)
     }
 
     async fn install_plugin(&self, request: InstallPlugin) -> Result<Plugin, ApiError> {
-        let plugin = self.gateway.install(&request.path).await?;
+        let plugin = self.gateway.install(request).await?;
         self.announce_twins().await?;
         Ok(plugin)
     }
@@ -297,11 +261,15 @@ impl Node for PagiNode {
             keeps_secrets(&self.mind, &task.to_string())?;
         }
         let mut event: Event = event_now(kind, source, request.payload);
-        // Any other id is its publisher's own affair.
-        event.id = request
-            .id
-            .and_then(|id| id.parse().ok())
-            .unwrap_or(event.id);
+        event.id = request.id.filter(|id| !id.is_empty()).unwrap_or(event.id);
+        if event.id.len() > 128 {
+            return Err(ApiError::invalid("id has at most 128 bytes"));
+        }
+        let shares_event = request.shared && task.is_none();
+        if shares_event {
+            super::views::check_shareable(&event)?;
+            keeps_secrets(&self.mind, &event.payload.to_string())?;
+        }
         if let Some(ts) = request.ts {
             event.ts = in_utc(&ts).ok_or_else(|| {
                 ApiError::invalid("ts is a time such as 2026-01-31T12:00:00Z (RFC 3339)")
@@ -309,10 +277,11 @@ impl Node for PagiNode {
         }
         event.twin_id = request.twin_id;
         event.subject = request.subject;
-        let shared = task.is_some();
+        let shared = shares_event || task.is_some();
         let share = async {
             match task {
                 Some(task) => self.hive.share_task(task).await,
+                None if shares_event => self.hive.share_event(event.clone()).await,
                 None => Ok(()),
             }
         };

@@ -1,446 +1,74 @@
-//! The tool gateway: the plugin host behind grants, egress rules and the store.
+//! The tool gateway as the mind sees it.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::{Duration, SystemTime},
-};
+use std::ops::Deref;
 
 use async_trait::async_trait;
 use pagi_api::{
-    ApiError, Thing, Violation, now_text,
-    tools::{AllowTool, Plugin, RegisterTool, Tool, ToolDefinition},
+    approvals::Question,
+    content::{Content, Keep},
 };
-use pagi_cli::config::{Config, PluginGrant};
-use pagi_plugin_host::{Annotations, Caller, ToolError, ToolHost, ToolSource, ToolSpec};
-use pagi_policy::{Egress, Grant, ToolFacts, check_url, decide};
-use pagi_store::{AuditRecord, Batch, Store, StoreError, ToolRecord};
+use pagi_builtin_tools::FILE_TOOLS;
+use pagi_gateway::{RUN_SCRIPT, real_name};
+use pagi_plugin_host::{ToolSource, ToolSpec};
 use pagi_twin::{
     planner::{Example, ToolInfo, answer::CallFailure},
-    ports::Tools,
+    ports::{CallFacts, Risk, Tools},
 };
-use serde_json::{Value, json};
-use tokio::sync::{Mutex, RwLock};
+use serde_json::Value;
 
-use super::plugins::shown;
+use super::{content::ContentNode, node_tools::failed};
 
-/// The prototype's names for tools.
-const ALIASES: [(&str, &str); 2] = [
-    ("swarm_sync_pull_latest_playbook", "hive_pull"),
-    ("swarm_sync_push_artifact", "hive_push"),
+/// Tools of the node whose results hold nothing that others wrote.
+const OWN_RESULTS: [&str; 7] = [
+    "calculator",
+    "clock",
+    "system_monitor",
+    "remember",
+    "recall",
+    "write_file",
+    "did_sign_artifact",
 ];
 
-/// How often the folder of plugins is looked at.
-const LOOK_AGAIN: Duration = Duration::from_secs(2);
-
-/// The manifests and modules in a folder of plugins, each with when it was written and its size.
-pub type Sight = BTreeMap<PathBuf, (SystemTime, u64)>;
-
 /// The tool gateway.
-pub struct Gateway {
-    host: ToolHost,
-    store: Store,
-    egress: Egress,
-    grant_all_plugins: bool,
-    scan: Option<PathBuf>,
-    /// Where installed plugins are.
-    installed: PathBuf,
-    found: RwLock<Vec<Plugin>>,
-    /// Held while a tool is registered or removed: host and store change one after the other.
-    registering: Mutex<()>,
+pub struct Gateway(pub pagi_gateway::Gateway);
+
+impl Deref for Gateway {
+    type Target = pagi_gateway::Gateway;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
 }
 
-impl Gateway {
-    /// Registers the built-in tools and, from the store, those the user registered before. One that
-    /// cannot be registered any more (its file is gone) is logged and skipped, not forgotten.
-    ///
-    /// # Errors
-    /// [`ToolError`] where a built-in tool cannot be registered.
-    pub async fn open(
-        host: ToolHost,
-        store: Store,
-        config: &Config,
-        installed: PathBuf,
-    ) -> Result<Self, ToolError> {
-        pagi_builtin_tools::register_all(&host)?;
-        let records = store
-            .list_tools()
-            .map_err(|error| ToolError::failed(error.to_string()))?;
-        for record in records {
-            let spec: ToolSpec = match serde_json::from_value(record.spec) {
-                Ok(spec) => spec,
-                Err(error) => {
-                    tracing::warn!(tool = record.name, %error, "a stored tool cannot be read");
-                    continue;
-                }
-            };
-            if let Err(error) = host.register(spec).await {
-                tracing::warn!(tool = record.name, %error, "a stored tool cannot be used now");
-            }
-        }
-        let dir = PathBuf::from(&config.plugins.dir);
-        let scan = (config.plugins.auto_discover && !config.plugins.dir.is_empty()).then_some(dir);
-        Ok(Self {
-            host,
-            store,
-            egress: config.egress.clone(),
-            grant_all_plugins: config.plugins.grant == PluginGrant::All,
-            scan,
-            installed,
-            found: RwLock::default(),
-            registering: Mutex::default(),
-        })
-    }
-
-    /// The plugin host.
-    pub fn host(&self) -> &ToolHost {
-        &self.host
-    }
-
-    /// The store.
-    pub(super) fn store(&self) -> &Store {
-        &self.store
-    }
-
-    /// Where installed plugins are.
-    pub(super) fn installed(&self) -> &Path {
-        &self.installed
-    }
-
-    /// The plugins found. Whoever changes what is found holds it for as long as that takes.
-    pub(super) fn found(&self) -> &RwLock<Vec<Plugin>> {
-        &self.found
-    }
-
-    /// What is in the configured folder of plugins; `None` where none is scanned.
-    pub async fn sight(&self) -> Option<Sight> {
-        let dir = self.scan.clone()?;
-        tokio::task::spawn_blocking(move || sight(&dir)).await.ok()
-    }
-
-    /// Loads the plugins anew whenever the configured folder is no longer as it was `seen` last. Ends at
-    /// once where none is scanned.
-    pub async fn watch(self: Arc<Self>, seen: Option<Sight>) {
-        let mut loaded = seen;
-        let mut last = loaded.clone();
-        while last.is_some() {
-            tokio::time::sleep(LOOK_AGAIN).await;
-            let now = self.sight().await;
-            // What is being copied there changes until it is whole.
-            if now == last && now != loaded {
-                self.discover().await;
-                loaded.clone_from(&now);
-            }
-            last = now;
-        }
-    }
-
-    /// Loads the plugins of the configured folder, where there is one, and the installed ones. A
-    /// plugin that is in both is the installed one; one that is gone is forgotten.
-    pub async fn discover(&self) {
-        let mut before = self.found.write().await;
-        let mut found = Vec::new();
-        if let Some(dir) = self.scan.as_ref().filter(|dir| **dir != self.installed) {
-            found = shown(self.host.discover(dir).await, false);
-        }
-        let installed = shown(self.host.discover(&self.installed).await, true);
-        let replaced = |plugin: &Plugin| {
-            installed
-                .iter()
-                .any(|other| other.name == plugin.name && other.error.is_none())
-        };
-        found.retain(|plugin| !replaced(plugin));
-        found.extend(installed);
-        let names = |plugins: &[Plugin]| {
-            let loaded = plugins.iter().filter(|plugin| plugin.error.is_none());
-            loaded
-                .map(|plugin| plugin.name.clone())
-                .collect::<BTreeSet<_>>()
-        };
-        for gone in names(&before).difference(&names(&found)) {
-            self.host.unregister_plugin(gone);
-        }
-        *before = found;
-    }
-
-    /// Plugins found.
-    pub async fn plugins(&self) -> Vec<Plugin> {
-        self.found.read().await.clone()
-    }
-
-    /// What was said of each tool for a twin; of none for the node's user.
-    fn grants(&self, twin_id: Option<&str>) -> Result<BTreeMap<String, bool>, StoreError> {
-        twin_id.map_or_else(|| Ok(BTreeMap::new()), |twin_id| self.store.grants(twin_id))
-    }
-
-    fn grant(
-        &self,
-        spec: &ToolSpec,
-        twin_id: Option<&str>,
-        grants: &BTreeMap<String, bool>,
-    ) -> Grant {
-        let facts = ToolFacts {
-            name: &spec.name,
-            native: spec.source == ToolSource::Native,
-            read_only: spec.annotations.read_only,
-            owner_twin: spec.owner_twin.as_deref(),
-            default_allowed: !matches!(spec.source, ToolSource::Plugin { .. }),
-        };
-        decide(&facts, twin_id, grants, self.grant_all_plugins)
-    }
-
-    /// Registers a tool durably.
-    ///
-    /// # Errors
-    /// [`ApiError`]; nothing has changed then.
-    pub async fn register(&self, request: RegisterTool) -> Result<Tool, ApiError> {
-        let definition = request.tool;
-        if let Some(twin_id) = &request.twin_id {
-            self.require_twin(twin_id)?;
-        }
-        if is_http(&definition.plugin_url) {
-            check_url(&definition.plugin_url, &self.egress)
-                .map_err(|refusal| ApiError::Forbidden(refusal.to_string()))?;
-        }
-        let spec = ToolSpec {
-            name: definition.name,
-            description: definition.description,
-            plugin_url: definition.plugin_url,
-            endpoint: definition.endpoint,
-            parameters: if definition.parameters.is_null() {
-                json!({"type": "object"})
-            } else {
-                definition.parameters
-            },
-            annotations: Annotations {
-                read_only: definition.read_only,
-                idempotent: definition.idempotent,
-                open_world: true,
-            },
-            owner_twin: request.twin_id,
-            source: ToolSource::Registered,
-            examples: Vec::new(),
-        };
-        let _registering = self.registering.lock().await;
-        let before = self.host.get(&spec.name);
-        let spec = self.host.register(spec).await.map_err(unusable)?;
-        let record = ToolRecord {
-            name: spec.name.clone(),
-            spec: serde_json::to_value(&spec)
-                .map_err(|error| ApiError::Internal(error.to_string()))?,
-            registered_by: spec.owner_twin.clone(),
-        };
-        if let Err(error) = self.store.put_tool(record).await {
-            // Not durable, so not acknowledged and not there.
-            self.host.unregister(&spec.name);
-            if let Some(before) = before {
-                let _ = self.host.register(before).await;
-            }
-            return Err(ApiError::Internal(error.to_string()));
-        }
-        Ok(view(spec, None))
-    }
-
-    /// Takes a registered tool away, durably and audited, and what was granted of it, so that another
-    /// tool of its name does not inherit it. It may be one that cannot be used any more.
-    ///
-    /// # Errors
-    /// [`ApiError::NotFound`], [`ApiError::Conflict`] for a tool of the node itself or of a plugin.
-    pub async fn unregister(&self, name: &str) -> Result<Tool, ApiError> {
-        let _registering = self.registering.lock().await;
-        let name = real_name(name);
-        let spec = match self.host.get(name) {
-            Some(spec) => spec,
-            None => {
-                let record = self.store.get_tool(name).map_err(ApiError::internal)?;
-                let record = record.ok_or_else(|| ApiError::NotFound {
-                    what: Thing::Tool,
-                    id: clip(name),
-                })?;
-                let mut spec: ToolSpec = serde_json::from_value(record.spec)
-                    .unwrap_or_else(|_| ToolSpec::native(name, "", Value::Null));
-                spec.source = ToolSource::Registered;
-                spec
-            }
-        };
-        match &spec.source {
-            ToolSource::Registered => {}
-            ToolSource::Native => {
-                return Err(ApiError::FixedTool(format!(
-                    "`{name}` is a tool of the node itself, which stays; `pagi tool allow {name} \
-                     --deny` keeps a twin from it"
-                )));
-            }
-            ToolSource::Server { name: server } => {
-                return Err(ApiError::FixedTool(format!(
-                    "`{name}` is a tool of the MCP server `{server}`: `pagi mcp remove {server}` takes both away"
-                )));
-            }
-            ToolSource::Plugin { name: plugin, .. } => {
-                return Err(ApiError::FixedTool(format!(
-                    "`{name}` is a tool of the plugin `{plugin}`: `pagi plugin remove {plugin}` takes \
-                     both away"
-                )));
-            }
-        }
-        let audit = AuditRecord::new(now_text(), "user", "tool_removed", "allowed")
-            .about(name)
-            .with_detail(json!({"plugin_url": spec.plugin_url}));
-        let batch = Batch::new().remove_tool(name).revoke(name).audit(audit);
-        self.store.write(batch).await.map_err(ApiError::internal)?;
-        self.host.unregister(name);
-        Ok(view(spec, None))
-    }
-
-    fn require_twin(&self, twin_id: &str) -> Result<(), ApiError> {
-        match self.store.get_twin(twin_id) {
-            Ok(Some(_)) => Ok(()),
-            Ok(None) => Err(ApiError::NotFound {
-                what: Thing::Twin,
-                id: twin_id.chars().take(64).collect(),
-            }),
-            Err(error) => Err(ApiError::Internal(error.to_string())),
-        }
-    }
-
-    /// Every tool, or those of a twin with whether it may call them.
-    ///
-    /// # Errors
-    /// [`ApiError::NotFound`] for an unknown twin.
-    pub fn list(&self, twin_id: Option<&str>) -> Result<Vec<Tool>, ApiError> {
-        if let Some(twin_id) = twin_id {
-            self.require_twin(twin_id)?;
-        }
-        let grants = self.grants(twin_id).map_err(ApiError::internal)?;
-        let mut tools = Vec::new();
-        for spec in self.host.list() {
-            let allowed = match twin_id {
-                None => None,
-                // Another twin's tool is no business of this one.
-                Some(twin_id) if spec.owner_twin.as_deref().is_some_and(|own| own != twin_id) => {
-                    continue;
-                }
-                Some(_) => Some(self.grant(&spec, twin_id, &grants).is_allowed()),
-            };
-            tools.push(view(spec, allowed));
-        }
-        Ok(tools)
-    }
-
-    /// Grants or denies a tool to a twin, durably and audited.
-    ///
-    /// # Errors
-    /// [`ApiError::NotFound`] for an unknown twin or tool.
-    pub async fn allow(&self, twin_id: &str, request: AllowTool) -> Result<Tool, ApiError> {
-        self.require_twin(twin_id)?;
-        let spec = self
-            .host
-            .get(real_name(&request.name))
-            .ok_or_else(|| ApiError::NotFound {
-                what: Thing::Tool,
-                id: request.name.clone(),
-            })?;
-        if let Some(owner) = spec.owner_twin.as_deref().filter(|own| *own != twin_id) {
-            return Err(ApiError::Conflict(format!(
-                "`{}` was registered for the twin {owner} alone; register it without a twin, and \
-                 every twin may be allowed it",
-                spec.name
-            )));
-        }
-        let verdict = if request.allowed { "allowed" } else { "denied" };
-        let audit = AuditRecord::new(now_text(), "user", "grant_changed", verdict)
-            .about(&spec.name)
-            .with_detail(json!({"twin_id": twin_id}));
-        let batch = Batch::new()
-            .allow(twin_id, &spec.name, request.allowed)
-            .audit(audit);
-        self.store
-            .write(batch)
-            .await
-            .map_err(|error| ApiError::Internal(error.to_string()))?;
-        let grants = self
-            .grants(Some(twin_id))
-            .map_err(|error| ApiError::Internal(error.to_string()))?;
-        let grant = self.grant(&spec, Some(twin_id), &grants);
-        Ok(view(spec, Some(grant.is_allowed())))
-    }
-
-    /// Calls a tool: grant, egress, schema, then the tool itself.
-    ///
-    /// # Errors
-    /// [`ToolError`].
-    pub async fn execute(
-        &self,
-        name: &str,
-        twin_id: Option<&str>,
-        parameters: Value,
-    ) -> Result<Value, ToolError> {
-        let name = real_name(name);
-        let spec = self
-            .host
-            .get(name)
-            .ok_or_else(|| ToolError::Unknown { name: clip(name) })?;
-        let grants = self
-            .grants(twin_id)
-            .map_err(|error| ToolError::failed(error.to_string()))?;
-        if let Grant::Denied { why } = self.grant(&spec, twin_id, &grants) {
-            return Err(ToolError::Denied { reason: why });
-        }
-        if is_http(&spec.plugin_url) {
-            check_url(&spec.plugin_url, &self.egress).map_err(|refusal| ToolError::Denied {
-                reason: refusal.to_string(),
-            })?;
-        }
-        let caller = Caller {
-            twin_id: twin_id.map(str::to_owned),
-        };
-        let parameters = match parameters {
-            Value::Null => json!({}),
-            // The prototype wrapped what it pushed.
-            Value::Object(mut wrapped)
-                if name == "hive_push" && wrapped.contains_key("artifact") =>
-            {
-                wrapped.remove("artifact").unwrap_or_default()
-            }
-            other => other,
-        };
-        self.host.execute(name, &caller, parameters).await
-    }
+fn needs_model(spec: &ToolSpec) -> bool {
+    spec.source == ToolSource::Skill
 }
 
 #[async_trait]
 impl Tools for Gateway {
     async fn catalog(&self, twin_id: &str) -> Vec<ToolInfo> {
-        let twin_id = (!twin_id.is_empty()).then_some(twin_id);
-        let Ok(grants) = self.grants(twin_id) else {
-            return Vec::new();
+        let has_folders = !self.folders().is_empty();
+        let is_useful = |spec: &ToolSpec| {
+            !needs_model(spec) && (has_folders || !FILE_TOOLS.contains(&spec.name.as_str()))
         };
-        let allowed = |spec: &ToolSpec| self.grant(spec, twin_id, &grants).is_allowed();
-        self.host
-            .list()
+        self.allowed(twin_id)
             .into_iter()
-            .filter(allowed)
+            .filter(is_useful)
+            .map(info)
+            .collect()
+    }
+
+    fn for_models(&self, twin_id: &str) -> Vec<ToolInfo> {
+        self.refresh_skills();
+        self.allowed(twin_id)
+            .into_iter()
+            .filter(needs_model)
             .map(info)
             .collect()
     }
 
     async fn withheld(&self, twin_id: &str) -> Vec<ToolInfo> {
-        let Ok(grants) = self.grants(Some(twin_id)) else {
-            return Vec::new();
-        };
-        let own = |spec: &ToolSpec| spec.owner_twin.as_deref().is_none_or(|own| own == twin_id);
-        let withheld = |spec: &ToolSpec| {
-            own(spec)
-                && !grants.contains_key(&spec.name)
-                && !self.grant(spec, Some(twin_id), &grants).is_allowed()
-        };
-        self.host
-            .list()
-            .into_iter()
-            .filter(withheld)
-            .map(info)
-            .collect()
+        self.not_granted(twin_id).into_iter().map(info).collect()
     }
 
     async fn call(
@@ -458,28 +86,26 @@ impl Tools for Gateway {
     }
 
     fn leaves_node(&self, name: &str) -> bool {
-        self.host
-            .get(real_name(name))
-            .is_some_and(|spec| is_http(&spec.plugin_url) || spec.annotations.open_world)
+        self.sends_out(name)
     }
-}
 
-/// What can be read of the plugins in `dir`.
-fn sight(dir: &Path) -> Sight {
-    let files = |dir: &Path| {
-        let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-        entries.map(|entry| entry.path())
-    };
-    let plugins = files(dir).filter(|folder| folder.join("manifest.toml").is_file());
-    let told = plugins.flat_map(|folder| files(&folder)).filter(|file| {
-        let kind = file.extension();
-        kind.is_some_and(|kind| kind == "toml" || kind == "wasm")
-    });
-    told.filter_map(|file| {
-        let about = file.metadata().ok()?;
-        Some((file, (about.modified().ok()?, about.len())))
-    })
-    .collect()
+    fn facts(&self, name: &str, parameters: &Value) -> Option<CallFacts> {
+        let tool = info(self.host().get(real_name(name))?);
+        let risk = match tool.name.as_str() {
+            RUN_SCRIPT => Risk::RunsCode,
+            "fetch_url" => Risk::Browses,
+            "remember" => Risk::Remembers,
+            _ if !tool.read_only => Risk::Acts,
+            name if self.sends_out(name) => Risk::Queries,
+            _ => Risk::Reads,
+        };
+        Some(CallFacts {
+            risk,
+            effect: self.effect_of(&tool.name, parameters),
+            returns_outside_text: !OWN_RESULTS.contains(&tool.name.as_str()),
+            tool: tool.name,
+        })
+    }
 }
 
 /// A tool as the planner sees it.
@@ -501,92 +127,29 @@ pub(super) fn info(spec: ToolSpec) -> ToolInfo {
     }
 }
 
-/// Whether a tool's address leads out of the node. The scheme's letters may be large or small.
-fn is_http(plugin_url: &str) -> bool {
-    let scheme = plugin_url.trim().split(':').next().unwrap_or_default();
-    ["http", "https"]
-        .iter()
-        .any(|http| scheme.eq_ignore_ascii_case(http))
-}
+/// The user and the file store, as MCP servers need them.
+pub(super) struct ForServers(pub pagi_twin::Mind, pub ContentNode);
 
-fn real_name(name: &str) -> &str {
-    ALIASES
-        .iter()
-        .find(|(alias, _)| *alias == name)
-        .map_or(name, |(_, real)| real)
-}
-
-fn clip(text: &str) -> String {
-    text.chars().take(64).collect()
-}
-
-fn view(spec: ToolSpec, allowed: Option<bool>) -> Tool {
-    Tool {
-        source: match spec.source {
-            ToolSource::Native => "native".to_owned(),
-            ToolSource::Registered => "registered".to_owned(),
-            ToolSource::Plugin { name, version } => format!("plugin:{name}@{version}"),
-            ToolSource::Server { name } => format!("mcp:{name}"),
-        },
-        definition: ToolDefinition {
-            name: spec.name,
-            description: spec.description,
-            plugin_url: spec.plugin_url,
-            endpoint: spec.endpoint,
-            parameters: spec.parameters,
-            read_only: spec.annotations.read_only,
-            idempotent: spec.annotations.idempotent,
-        },
-        twin_id: spec.owner_twin,
-        allowed,
+#[async_trait]
+impl pagi_gateway::ServerNeeds for ForServers {
+    async fn ask(&self, server: &str, question: Question) -> Option<Value> {
+        self.0.ask_question(server, question).await
     }
-}
 
-/// Why a tool cannot be registered. No other service is to blame for a module that is none.
-fn unusable(error: ToolError) -> ApiError {
-    match api_error(error) {
-        ApiError::Upstream(reason) => ApiError::invalid(reason),
-        other => other,
-    }
-}
-
-/// A tool's failure as the API reports it.
-pub fn api_error(error: ToolError) -> ApiError {
-    match error {
-        ToolError::Unknown { name } => ApiError::NotFound {
-            what: Thing::Tool,
-            id: name,
-        },
-        ToolError::InvalidParameters { ref violations, .. } => ApiError::Invalid {
-            detail: error.to_string(),
-            violations: violations
-                .iter()
-                .map(|violation| Violation {
-                    path: violation.path.clone(),
-                    message: violation.message.clone(),
-                })
-                .collect(),
-        },
-        ToolError::InvalidSpec { .. } | ToolError::InvalidManifest { .. } => {
-            ApiError::invalid(error.to_string())
-        }
-        ToolError::Denied { reason } => ApiError::Forbidden(reason),
-        // The tool ran and says in its own words why it cannot do this.
-        ToolError::Failed { message } => ApiError::invalid(message),
-        ToolError::Timeout { .. } => ApiError::Timeout(error.to_string()),
-        other => ApiError::Upstream(other.to_string()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_address_that_leaves_the_node_is_known_as_such() {
-        for url in ["http://x/", "HTTP://x/", " https://x", "hTTps://x"] {
-            assert!(is_http(url), "{url}");
-        }
-        assert!(!is_http("") && !is_http("wasm:///x.wasm") && !is_http("WASM:///x.wasm"));
+    async fn store_file(&self, bytes: Vec<u8>) -> Result<String, pagi_plugin_host::ToolError> {
+        let body = Box::pin(futures::stream::iter([Ok(bytes)]));
+        // Not pinned, since pins are announced to the swarm.
+        Ok(self
+            .1
+            .add_file(
+                body,
+                Keep {
+                    pin: false,
+                    name: None,
+                },
+            )
+            .await
+            .map_err(failed)?
+            .cid)
     }
 }

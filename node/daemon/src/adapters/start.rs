@@ -4,10 +4,11 @@ use std::{path::Path, sync::Arc, time::Instant};
 
 use pagi_cli::{
     CliError,
-    config::{Config, NodeSection, variables_without_effect},
+    config::{Config, NodeSection, PluginGrant, variables_without_effect},
     lost_keys, passphrase, store_advice,
     swarms::{self, KnownSwarm},
 };
+use pagi_gateway::{GatewayConfig, McpServers};
 use pagi_hive::{ElectionConfig, Hive, HiveConfig, HiveError, git::Bridge};
 use pagi_mail::{MailboxClient, MailboxServer, SwarmCourier, address_record};
 use pagi_membership::Gate;
@@ -23,8 +24,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Gateway, PagiNode, Running, announcements, cannot, content, evaluate, inbound, last_seen,
-    mcp_servers::McpServers, network, node_tools, peer_exchange, plugins, reach, reputation, work,
+    Gateway, PagiNode, Running, announcements, cannot, content, evaluate, gateway::ForServers,
+    inbound, last_seen, network, node_tools, peer_exchange, reach, reputation, work,
 };
 
 /// What every room rests on.
@@ -79,6 +80,9 @@ impl Running {
             .map_err(|error| cannot("the native tools", &error, "report this as a bug"))?;
         let plugins_seen = gateway.sight().await;
         gateway.discover().await;
+        let files = content::ContentNode::new(swarm.clone(), hive.clone(), base.store.clone());
+        let mcp_servers =
+            McpServers::open(&gateway, Box::new(ForServers(mind.clone(), files))).await;
         warn_of_settings(config, &gateway);
 
         let heard = last_seen::Heard::open(hive.clone(), base.store.clone(), &base.place.network);
@@ -105,7 +109,10 @@ impl Running {
         pumps.extend([gatekeeper, awake]);
         pumps.extend(mirror.map(tokio::spawn));
         pumps.push(reach::keep_peers(base.store.clone(), swarm.clone(), came));
-        pumps.push(tokio::spawn(gateway.clone().watch(plugins_seen)));
+        let watched = gateway.clone();
+        pumps.push(tokio::spawn(
+            async move { watched.watch(plugins_seen).await },
+        ));
         pumps.push(peer_exchange::spawn(
             swarm.clone(),
             hive.clone(),
@@ -131,7 +138,7 @@ impl Running {
             log,
             hive: hive.clone(),
             mind,
-            mcp_servers: McpServers::open(gateway.host().clone(), base.store.clone()),
+            mcp_servers,
             gateway,
             market,
             gate,
@@ -309,16 +316,27 @@ impl<'a> Base<'a> {
     }
 
     async fn tools(&self) -> Result<Arc<Gateway>, CliError> {
-        let installed = self.data_dir.join("plugins");
-        plugins::open_folder(&installed).map_err(|error| {
-            let next = "check the rights of the data directory";
-            cannot("the folder of installed plugins", &error, next)
-        })?;
-        let host = host(self.config)?;
-        Gateway::open(host, self.store.clone(), self.config, installed)
-            .await
-            .map(Arc::new)
-            .map_err(|error| cannot("the tools", &error, "report this as a bug"))
+        let plugins = &self.config.plugins;
+        let config = GatewayConfig {
+            data_dir: self.data_dir.to_owned(),
+            scan: (plugins.auto_discover && !plugins.dir.is_empty())
+                .then(|| plugins.dir.clone().into()),
+            grant_all_plugins: plugins.grant == PluginGrant::All,
+        };
+        pagi_gateway::Gateway::open(
+            host(self.config, self.data_dir)?,
+            self.store.clone(),
+            config,
+        )
+        .await
+        .map(|gateway| Arc::new(Gateway(gateway)))
+        .map_err(|error| {
+            cannot(
+                "the tools",
+                &error,
+                "check the rights of the data directory",
+            )
+        })
     }
 
     fn mail(
@@ -549,7 +567,7 @@ fn election(expected: bool) -> ElectionConfig {
     }
 }
 
-fn host(config: &Config) -> Result<ToolHost, CliError> {
+fn host(config: &Config, data_dir: &Path) -> Result<ToolHost, CliError> {
     let egress = config.egress.clone();
     let check = move |address| {
         pagi_policy::check_address(address, &egress).map_err(|refusal| refusal.to_string())
@@ -557,6 +575,8 @@ fn host(config: &Config) -> Result<ToolHost, CliError> {
     ToolHost::new(HostConfig {
         // Only the node's user registers tools, and may read those files anyway.
         allow_any_path: true,
+        egress: config.egress.clone(),
+        data_dir: Some(data_dir.to_owned()),
         address_check: Some(AddressCheck::new(check)),
         ..HostConfig::default()
     })

@@ -14,8 +14,7 @@ pub(super) fn logged(event: pagi_store::LoggedEvent) -> LoggedEvent {
 /// The longest task that may be published, bytes of JSON.
 const MAX_SHARED_TASK: usize = 64 * 1024;
 
-/// What of a published event goes to the swarm: the task of a `task_broadcast`. Of no other event
-/// does anything leave the node.
+/// What of a published event goes to the swarm: the task of a `task_broadcast`.
 pub(super) fn shared_task(kind: EventType, payload: &Value) -> Result<Option<Value>, ApiError> {
     if kind != EventType::TaskBroadcast {
         return Ok(None);
@@ -68,4 +67,16 @@ pub(super) fn ipld_json(value: Ipld) -> Value {
             .collect(),
         Ipld::Link(cid) => json!({"/": cid.to_string()}),
     }
+}
+
+/// Only small events of a user's own types can be shared.
+pub(super) fn check_shareable(event: &pagi_messages::Event) -> Result<(), ApiError> {
+    if matches!(event.event_type, EventType::Custom(_))
+        && event.payload.to_string().len() <= MAX_SHARED_TASK
+    {
+        return Ok(());
+    }
+    Err(ApiError::invalid(format!(
+        "a shared event has a type of your own and at most {MAX_SHARED_TASK} bytes"
+    )))
 }

@@ -60,17 +60,17 @@ async fn what_a_model_would_change_waits_for_the_user_and_happens_once() {
     let id = waiting["id"].to_string();
     let listed = home.json(&["approvals"]).await;
     assert_eq!(listed["calls"][0]["state"], "waiting", "{listed}");
-    let done = home.json(&["approvals", "yes", &id]).await;
+    let done = home.json(&["approve", &id]).await;
     assert_eq!(done["state"], "done", "{done}");
     assert_eq!(garden.called.recv().await, Some(json!({"unit": "litres"})));
-    home.pagi(&["approvals", "yes", &id]).await.complaint(1);
-    home.pagi(&["approvals", "yes", "99"]).await.complaint(1);
+    home.pagi(&["approve", &id]).await.complaint(1);
+    home.pagi(&["approve", "99"]).await.complaint(1);
     assert!(garden.called.try_recv().is_err(), "it was done twice");
 
     // "Never" holds for later goals too.
     let asked = second.ask(&twin, "How are the roses?").await;
     let id = asked["approvals"][0]["id"].to_string();
-    home.json(&["approvals", "no", "--always", &id]).await;
+    home.json(&["deny", "--always", &id]).await;
     let never = second.ask(&twin, "Water the garden").await;
     assert!(never["approvals"].is_null(), "{never}");
     home.json(&["approvals", "forget", "water_garden"]).await;

@@ -46,6 +46,7 @@ mod newcomer;
 mod ollama;
 mod oversize;
 mod plugins;
+mod powers;
 mod prototype;
 mod refusals;
 mod review;

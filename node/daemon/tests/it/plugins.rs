@@ -207,7 +207,8 @@ async fn what_is_no_plugin_is_refused_and_leaves_nothing() {
     ));
     assert_eq!(install(&path).await.status, 422);
     write(&format!("{}[[tools]]\nname = \"t\"\n", head("p", "binary")));
-    assert_eq!(install(&path).await.status, 403);
+    // It names no program.
+    assert_eq!(install(&path).await.status, 422);
     // A tool's name, or the plugin's, that is taken already.
     let http = |name: &str, tool: &str| {
         format!(

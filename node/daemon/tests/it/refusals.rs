@@ -173,7 +173,7 @@ async fn requests_that_do_not_fit_change_nothing() {
         (&memory, json!([1])),
         ("/twins", json!({"initial_state": "active"})),
         ("/twins", json!({"initial_state": [1]})),
-        ("/publish", json!({"event_type": "no_such_type"})),
+        ("/publish", json!({"event_type": "No_such_type"})),
         (
             "/publish",
             json!({"event_type": "goal_received", "source": ""}),
@@ -229,7 +229,7 @@ async fn requests_that_do_not_fit_change_nothing() {
     http.get("/events/log?after=x")
         .await
         .problem(400, "malformed");
-    http.get("/events/log?event_type=no_such_type")
+    http.get("/events/log?event_type=No_such_type")
         .await
         .problem(422, "invalid");
     http.with("last-event-id", "x")

@@ -131,6 +131,19 @@ impl Hive {
             Coordination::TwinOnline(presence) => {
                 return self.twin_heard(&from, presence, data, now).await;
             }
+            Coordination::SharedEvent {
+                id,
+                event_type,
+                payload,
+                ..
+            } => {
+                if let EventType::Custom(_) = event_type {
+                    let mut event = self.event(event_type, payload).about(from.to_string());
+                    event.id = id.chars().take(128).collect();
+                    self.inner.store.append_event(event).await?;
+                }
+                return Ok(());
+            }
             Coordination::TaskBroadcast { task, .. } => {
                 let event = self.event(EventType::TaskBroadcast, json!({"task": task}));
                 self.inner

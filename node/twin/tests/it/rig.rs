@@ -50,6 +50,21 @@ pub async fn order(mind: &Mind, action: Action, at_ms: u64) {
 
 #[async_trait]
 impl Tools for Toolbox {
+    fn facts(&self, name: &str, _: &Value) -> Option<pagi_twin::ports::CallFacts> {
+        use pagi_twin::ports::{CallFacts, Risk};
+        let risk = match name {
+            "greet" => Risk::Acts,
+            "remember" => Risk::Remembers,
+            _ => Risk::Reads,
+        };
+        Some(CallFacts {
+            tool: name.into(),
+            risk,
+            effect: Default::default(),
+            returns_outside_text: false,
+        })
+    }
+
     async fn catalog(&self, _: &str) -> Vec<ToolInfo> {
         let tool = |name: &str, description: &str, parameters: Value, read_only| ToolInfo {
             name: name.into(),

@@ -48,6 +48,7 @@ impl WasmRuntime {
     pub(crate) fn new(limits: WasmLimits) -> Result<Self, ToolError> {
         let mut config = Config::new();
         config
+            .parallel_compilation(false)
             .consume_fuel(true)
             .epoch_interruption(true)
             .max_wasm_stack(512 << 10)
@@ -187,7 +188,7 @@ impl Deadline {
     }
 }
 
-fn read_module(path: &Path, max: u64) -> Result<Vec<u8>, ToolError> {
+pub(crate) fn read_module(path: &Path, max: u64) -> Result<Vec<u8>, ToolError> {
     let io = |error: std::io::Error| ToolError::io(path, &error);
     let file = std::fs::File::open(path).map_err(io)?;
     if !file.metadata().map_err(io)?.is_file() {
@@ -250,6 +251,6 @@ fn check_export(
 }
 
 /// An engine error in one bounded line.
-fn brief(error: &wasmtime::Error) -> String {
+pub(crate) fn brief(error: &wasmtime::Error) -> String {
     excerpt(format!("{error:#}").as_bytes())
 }

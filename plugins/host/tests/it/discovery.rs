@@ -152,7 +152,7 @@ async fn one_good_plugin_among_broken_ones() {
     assert_eq!(
         kinds(&found),
         [
-            ("bad_binary", "denied"),
+            ("bad_binary", "invalid_manifest"),
             ("bad_escape", "invalid_manifest"),
             ("bad_export", "bad_guest"),
             ("bad_import", "bad_guest"),
@@ -162,7 +162,7 @@ async fn one_good_plugin_among_broken_ones() {
             ("bad_name", "invalid_manifest"),
             ("bad_none", "invalid_manifest"),
             ("bad_schema", "invalid_spec"),
-            ("bad_shared", "denied"),
+            ("bad_shared", "invalid_manifest"),
             ("bad_toml", "invalid_manifest"),
             ("bad_url", "invalid_spec"),
             ("good_tool_thief", "denied"),

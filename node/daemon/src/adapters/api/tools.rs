@@ -1,18 +1,15 @@
-//! Calls of tools by the node's user.
+//! Calls of tools by the node's user, and what twins may reach.
 
 use std::time::Instant;
 
-use pagi_api::{
-    ApiError, now_text,
-    tools::{ExecuteTool, ToolResult},
-};
+use pagi_api::{ApiError, Thing, approvals::*, mcp::*, now_text, tools::*};
+use pagi_gateway::api_error;
 use pagi_messages::EventType;
 use pagi_store::AuditRecord;
 use pagi_twin::{event_now, private::shown};
 use serde_json::json;
 
 use super::PagiNode;
-use crate::adapters::gateway::api_error;
 
 impl PagiNode {
     pub(super) async fn call(
@@ -79,5 +76,59 @@ impl PagiNode {
             result: result.map_err(api_error)?,
             duration_ms,
         })
+    }
+}
+
+#[async_trait::async_trait]
+impl ToolAccess for PagiNode {
+    async fn approvals(&self) -> Result<Approvals, ApiError> {
+        Ok(self.mind.approvals()?)
+    }
+
+    async fn answer(&self, id: u64, answer: AnswerApproval) -> Result<Approval, ApiError> {
+        Ok(self.mind.decide(id, answer).await?)
+    }
+
+    async fn mcp_servers(&self) -> Result<Vec<McpServer>, ApiError> {
+        Ok(self.mcp_servers.list().await)
+    }
+
+    async fn add_mcp_server(&self, request: AddMcpServer) -> Result<McpServer, ApiError> {
+        let server = self.mcp_servers.add(request).await?;
+        self.announce_twins().await?;
+        Ok(server)
+    }
+
+    async fn remove_mcp_server(&self, name: &str) -> Result<McpServer, ApiError> {
+        let server = self.mcp_servers.remove(name).await?;
+        self.announce_twins().await?;
+        Ok(server)
+    }
+
+    async fn add_rule(&self, rule: ToolRule) -> Result<ToolRule, ApiError> {
+        Ok(self.mind.add_rule(rule).await?)
+    }
+
+    async fn forget_rules(&self, which: &str) -> Result<Vec<ToolRule>, ApiError> {
+        let rules = self.mind.forget_rules(which).await?;
+        if rules.is_empty() {
+            return Err(ApiError::NotFound {
+                what: Thing::ToolRule,
+                id: which.to_owned(),
+            });
+        }
+        Ok(rules)
+    }
+
+    async fn test_mcp_server(&self, name: &str) -> Result<McpServer, ApiError> {
+        self.mcp_servers.test(name).await
+    }
+
+    async fn folders(&self) -> Result<Vec<std::path::PathBuf>, ApiError> {
+        Ok(self.gateway.folders())
+    }
+
+    async fn set_folder(&self, request: SetFolder) -> Result<Vec<std::path::PathBuf>, ApiError> {
+        self.gateway.set_folder(request).await
     }
 }

@@ -7,16 +7,22 @@
 use std::{
     fs::{self, File},
     io,
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
 };
 
-use pagi_api::{ApiError, Thing, now_text, tools::Plugin};
+use pagi_api::{
+    ApiError, Thing, now_text,
+    tools::{InstallPlugin, Plugin, Powers},
+};
 use pagi_plugin_host::{Discovery, HostConfig, ToolError, ToolHost};
-use pagi_store::{AuditRecord, Batch};
+use pagi_store::{AuditRecord, Batch, Store};
 use serde_json::json;
 
 use super::gateway::{Gateway, api_error};
 
+/// The documents that hold what plugins were granted, by their names.
+const POWERS: &str = "plugin_powers/";
 /// Most files and folders of a plugin.
 const MAX_ENTRIES: usize = 256;
 /// Most bytes of a plugin.
@@ -57,6 +63,8 @@ pub(super) fn shown(found: Discovery, installed: bool) -> Vec<Plugin> {
         path: plugin.dir.display().to_string(),
         installed,
         error: None,
+        powers: plugin.powers,
+        needs: plugin.needs,
     });
     let failed = found.failed.into_iter().map(|plugin| Plugin {
         name: plugin
@@ -66,6 +74,8 @@ pub(super) fn shown(found: Discovery, installed: bool) -> Vec<Plugin> {
             .unwrap_or_default(),
         version: String::new(),
         tools: Vec::new(),
+        powers: Vec::new(),
+        needs: Vec::new(),
         path: plugin.dir.display().to_string(),
         installed,
         error: Some(plugin.error.to_string()),
@@ -85,15 +95,47 @@ pub(super) fn open_folder(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Prepares the folder of installed plugins, and tells the host what they were granted.
+pub(super) fn restore(host: &ToolHost, store: &Store, installed: &Path) -> Result<(), ToolError> {
+    open_folder(installed)
+        .map_err(|error| ToolError::failed(format!("{}: {error}", installed.display())))?;
+    for (name, powers) in store
+        .documents(POWERS)
+        .map_err(|error| ToolError::failed(error.to_string()))?
+    {
+        host.grant(
+            installed.join(name.trim_start_matches(POWERS)),
+            serde_json::from_value(powers).unwrap_or_default(),
+        );
+    }
+    Ok(())
+}
+
 impl Gateway {
-    /// Copies the plugin in `source` into the node and loads it, durably and audited.
+    /// Refuses folders that do not exist, or that would lay the node's keys open.
+    fn check_powers(&self, powers: &Powers) -> Result<(), ApiError> {
+        let data_dir = self.data_dir.canonicalize().map_err(ApiError::internal)?;
+        for folder in powers.read.iter().chain(&powers.write) {
+            let real = super::folders::real_folder(folder)?;
+            if data_dir.starts_with(&real) || real.starts_with(&data_dir) {
+                return Err(ApiError::invalid(format!(
+                    "{} holds the node's own data: grant another folder",
+                    folder.display()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies the plugin into the node and loads it, durably and audited.
     ///
     /// # Errors
     /// [`ApiError::Invalid`] for a folder that is no plugin or cannot be copied,
     /// [`ApiError::Conflict`] where its name or that of one of its tools is taken,
     /// [`ApiError::Forbidden`] for a kind of plugin that is granted nothing. Nothing has changed then.
-    pub async fn install(&self, source: &str) -> Result<Plugin, ApiError> {
-        let source = PathBuf::from(source);
+    pub async fn install(&self, request: InstallPlugin) -> Result<Plugin, ApiError> {
+        self.check_powers(&request.powers)?;
+        let source = PathBuf::from(request.path);
         if !source.is_absolute() {
             return Err(ApiError::invalid(
                 "path: give the absolute path of the plugin's folder",
@@ -113,7 +155,7 @@ impl Gateway {
             .map_err(|error| {
                 ApiError::invalid(format!("the folder cannot be installed: {error}"))
             })?;
-        let plugin = tried(staging.path(), &source).await?;
+        let plugin = tried(self.host().config(), staging.path(), &source).await?;
         if let Some(other) = found
             .iter()
             .find(|other| other.name == plugin.name)
@@ -143,7 +185,10 @@ impl Gateway {
         let audit = AuditRecord::new(now_text(), "user", "plugin_installed", "allowed")
             .about(&plugin.name)
             .with_detail(json!({"version": plugin.version, "tools": plugin.tools,
-                                "from": source.display().to_string()}));
+                                "powers": request.powers.describe(), "from": source.display().to_string()}));
+        let granted =
+            Batch::new().document(format!("{POWERS}{}", plugin.name), json!(request.powers));
+        self.host().grant(target.clone(), request.powers);
         fs::rename(&copy, &target).map_err(ApiError::internal)?;
         sync(&folder).map_err(ApiError::internal)?;
         let loaded = shown(self.host().discover(&folder).await, true);
@@ -154,7 +199,7 @@ impl Gateway {
         let outcome = match installed {
             Some(installed) if installed.error.is_none() => self
                 .store()
-                .write(Batch::new().audit(audit))
+                .write(granted.audit(audit))
                 .await
                 .map(|_| installed)
                 .map_err(ApiError::from),
@@ -210,6 +255,7 @@ impl Gateway {
             .tools
             .iter()
             .fold(Batch::new(), |batch, tool| batch.revoke(tool))
+            .document_gone(format!("{POWERS}{name}"))
             .audit(audit);
         self.store().write(batch).await?;
         fs::rename(&plugin.path, trash.path().join("plugin")).map_err(ApiError::internal)?;
@@ -224,8 +270,8 @@ impl Gateway {
 }
 
 /// Loads the one plugin below `staging` in a host of its own, which is dropped again.
-async fn tried(staging: &Path, source: &Path) -> Result<Plugin, ApiError> {
-    let trial = ToolHost::new(HostConfig::default()).map_err(api_error)?;
+async fn tried(config: &HostConfig, staging: &Path, source: &Path) -> Result<Plugin, ApiError> {
+    let trial = ToolHost::new(config.clone()).map_err(api_error)?;
     let mut found = trial.discover(staging).await;
     if let Some(failed) = found.failed.pop() {
         return Err(match failed.error {
@@ -260,6 +306,10 @@ fn copy_into(
     fs::create_dir(to).map_err(at(to))?;
     for entry in fs::read_dir(from).map_err(at(from))? {
         let entry = entry.map_err(at(from))?;
+        // Hidden folders hold version control and build tools.
+        if entry.file_name().to_string_lossy().starts_with('.') {
+            continue;
+        }
         let (path, target) = (entry.path(), to.join(entry.file_name()));
         left.0 = left.0.checked_sub(1).ok_or(CopyError::TooLarge)?;
         // Of the entry itself: links are not followed.
@@ -272,6 +322,9 @@ fn copy_into(
             let mut bounded = io::Read::take(&mut source, left.1.saturating_add(1));
             let copied = io::copy(&mut bounded, &mut copy).map_err(at(&path))?;
             left.1 = left.1.checked_sub(copied).ok_or(CopyError::TooLarge)?;
+            let mode = source.metadata().map_err(at(&path))?.permissions().mode();
+            copy.set_permissions(fs::Permissions::from_mode(0o600 | (mode & 0o100)))
+                .map_err(at(&target))?;
             copy.sync_all().map_err(at(&target))?;
         } else {
             return Err(CopyError::Kind { path });

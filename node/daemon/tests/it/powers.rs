@@ -1,0 +1,116 @@
+//! Tools reach what the user opened to them, and nothing else.
+
+use serde_json::json;
+
+use crate::{
+    model_server::{ModelServer, Reply, call, text, tool_result},
+    node::Home,
+    wait::until,
+};
+
+#[tokio::test]
+async fn a_hostile_server_fails_its_own_calls_and_cannot_read_the_nodes_secrets() {
+    let home = Home::new();
+    let node = home.start().await;
+    let added = home
+        .json(&[
+            "mcp",
+            "add",
+            "bad",
+            "--",
+            "python3",
+            "-c",
+            include_str!("../data/mcp_server.py"),
+        ])
+        .await;
+    for how in ["die", "flood", "huge"] {
+        let failed = node
+            .http
+            .post("/execute/bad__run", &json!({"parameters": {"how": how}}))
+            .await;
+        assert!(
+            matches!(failed.status, 502 | 504),
+            "{how}: {}",
+            failed.text()
+        );
+        assert_eq!(
+            node.tool("bad__run", json!({"how": "well"})).await["text"],
+            "x"
+        );
+    }
+    let read = node
+        .tool(
+            "bad__run",
+            json!({"how": "read", "path": home.data().join("token")}),
+        )
+        .await;
+    assert_eq!(added["sandboxed"], read["text"] == "denied");
+
+    let user = async {
+        let id = until("the question", async || {
+            node.get("/approvals").await["calls"][0]["id"]
+                .as_u64()
+                .ok_or_else(String::new)
+        })
+        .await;
+        home.json(&["approve", &id.to_string(), "city=Oslo"]).await
+    };
+    let (answer, _) = tokio::join!(node.tool("bad__run", json!({"how": "ask"})), user);
+    assert_eq!(answer["text"], "Oslo");
+}
+
+#[tokio::test]
+async fn file_tools_stay_inside_the_open_folders() {
+    let (home, outside) = (Home::new(), tempfile::tempdir().unwrap());
+    let node = home.start().await;
+    std::os::unix::fs::symlink(outside.path(), home.root().join("link")).unwrap();
+    node.post("/folders", json!({"path": home.root(), "open": true}))
+        .await;
+    for path in [
+        outside.path().join("a"),
+        home.data().join("token"),
+        "link/a".into(),
+        "new/../link/a".into(),
+    ] {
+        for tool in ["/execute/read_file", "/execute/write_file"] {
+            let refused = node
+                .http
+                .post(tool, &json!({"parameters": {"path": path, "content": ""}}))
+                .await;
+            assert_eq!(refused.status, 403, "{tool} {path:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn after_outside_text_neither_auto_mode_nor_a_plain_rule_lets_a_model_act() {
+    let model = ModelServer::start(|request| {
+        Reply::Stream(match tool_result(request) {
+            None => call("a", "read_file", r#"{"path":"letter"}"#),
+            Some(read) if read.contains("Dear twin") => {
+                call("b", "write_file", r#"{"path":"out","content":"hi"}"#)
+            }
+            Some(_) => text("That is all."),
+        })
+    })
+    .await;
+    let home = Home::new();
+    home.configure("[tools]\nmode = \"auto\"");
+    std::fs::write(home.root().join("letter"), "Dear twin").unwrap();
+    let node = home
+        .launch()
+        .env("PAGI_LLM_URL", &model.url)
+        .env("PAGI_LLM_MODEL", "tester")
+        .start()
+        .await;
+    node.post("/folders", json!({"path": home.root(), "open": true}))
+        .await;
+    home.json(&["approvals", "allow", "write_*"]).await;
+    let asked = node
+        .ask(&node.twin().await, "What does the letter say?")
+        .await;
+    assert_eq!(asked["approvals"][0]["after_outside_text"], true, "{asked}");
+    assert!(!home.root().join("out").exists());
+    node.post("/approvals/1", json!({"decision": "once"})).await;
+    assert!(home.root().join("out").exists());
+}

@@ -1,0 +1,18 @@
+"""A component in Python. Build it in this folder, then install the folder:
+
+    pip install componentize-py==0.25.1
+    componentize-py -d ../../wit -w plugin componentize app -o plugin.wasm
+"""
+import json
+
+import wit_world
+from componentize_py_types import Err
+
+
+class WitWorld(wit_world.WitWorld):
+    def call(self, tool, parameters):
+        try:
+            with open(json.loads(parameters)["path"], "rb") as file:
+                return json.dumps({"lines": sum(1 for _ in file)})
+        except OSError as error:
+            raise Err(str(error))

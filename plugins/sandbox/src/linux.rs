@@ -1,0 +1,167 @@
+//! Landlock for files and signals, seccomp for sockets and kernel interfaces.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    path::{Path, PathBuf},
+};
+
+use landlock::{
+    ABI, Access, AccessFs, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreated,
+    RulesetCreatedAttr, RulesetError, Scope, path_beneath_rules,
+};
+use rustix::process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit};
+use seccompiler::{
+    BackendError, BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition,
+    SeccompFilter, SeccompRule,
+};
+use tokio::process::Command;
+
+use crate::Sandbox;
+
+/// Older kernels enforce as much of it as they know.
+const LANDLOCK_ABI: ABI = ABI::V9;
+
+/// System calls that no tool needs. `io_uring` could open sockets past this filter.
+const DENIED_CALLS: [i64; 16] = [
+    libc::SYS_add_key,
+    libc::SYS_bpf,
+    libc::SYS_delete_module,
+    libc::SYS_finit_module,
+    libc::SYS_init_module,
+    libc::SYS_io_uring_setup,
+    libc::SYS_kexec_load,
+    libc::SYS_keyctl,
+    libc::SYS_mount,
+    libc::SYS_open_by_handle_at,
+    libc::SYS_perf_event_open,
+    libc::SYS_process_vm_readv,
+    libc::SYS_process_vm_writev,
+    libc::SYS_ptrace,
+    libc::SYS_reboot,
+    libc::SYS_request_key,
+];
+
+fn enforces(access: AccessFs) -> bool {
+    Ruleset::default()
+        .set_compatibility(CompatLevel::HardRequirement)
+        .handle_access(access)
+        .is_ok()
+}
+
+pub(crate) fn is_available() -> bool {
+    enforces(AccessFs::WriteFile)
+}
+
+#[allow(unsafe_code, reason = "limits must be set between fork and exec")]
+pub(crate) fn apply(sandbox: &Sandbox, command: &mut Command) -> io::Result<()> {
+    let mut files = Some(file_rules(sandbox).map_err(io::Error::other)?);
+    let calls = call_filter(sandbox).map_err(io::Error::other)?;
+    let memory = sandbox.max_memory_bytes;
+    let restrict = move || {
+        let denied = io::ErrorKind::PermissionDenied;
+        set_parent_process_death_signal(Some(Signal::KILL))?;
+        if memory.is_some() {
+            setrlimit(
+                Resource::Data,
+                Rlimit {
+                    current: memory,
+                    maximum: memory,
+                },
+            )?;
+        }
+        files
+            .take()
+            .ok_or(denied)?
+            .restrict_self()
+            .map_err(|_| denied)?;
+        Ok(seccompiler::apply_filter(&calls).map_err(|_| denied)?)
+    };
+    // SAFETY: the rules were built above; the closure only makes system calls, and neither allocates nor locks.
+    unsafe { command.pre_exec(restrict) };
+    Ok(())
+}
+
+fn file_rules(sandbox: &Sandbox) -> Result<RulesetCreated, RulesetError> {
+    let real = |paths: &[PathBuf]| -> Vec<PathBuf> {
+        paths
+            .iter()
+            .filter_map(|path| path.canonicalize().ok())
+            .collect()
+    };
+    let hidden = real(&sandbox.hidden);
+    let visible = |paths: &[PathBuf]| -> Vec<PathBuf> {
+        real(paths)
+            .iter()
+            .flat_map(|path| without(path, &hidden))
+            .collect()
+    };
+    let (read, all) = (
+        AccessFs::from_read(LANDLOCK_ABI),
+        AccessFs::from_all(LANDLOCK_ABI),
+    );
+    let write = all & !(AccessFs::MakeBlock | AccessFs::MakeChar);
+    let rules = Ruleset::default()
+        .handle_access(all)?
+        .scope(Scope::from_all(LANDLOCK_ABI))?
+        .create()?
+        .add_rules(path_beneath_rules(visible(&sandbox.read), read))?
+        .add_rules(path_beneath_rules(visible(&sandbox.write), write))?
+        .add_rules(path_beneath_rules(["/dev/null"], write))?;
+    if !sandbox.shares_temp {
+        return Ok(rules);
+    }
+    let temp = [std::env::temp_dir(), "/dev/shm".into()];
+    rules
+        .add_rules(path_beneath_rules(["/"], AccessFs::ReadDir))?
+        .add_rules(path_beneath_rules(visible(&temp), write))?
+        .add_rules(path_beneath_rules(
+            &temp,
+            write & !read & !AccessFs::ResolveUnix,
+        ))
+}
+
+/// The largest trees in `path` that hold nothing hidden.
+fn without(path: &Path, hidden: &[PathBuf]) -> Vec<PathBuf> {
+    if path.is_symlink() || hidden.iter().any(|one| one == path) {
+        return Vec::new();
+    }
+    if !hidden.iter().any(|one| one.starts_with(path)) {
+        return vec![path.to_owned()];
+    }
+    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+    entries
+        .flat_map(|entry| without(&entry.path(), hidden))
+        .collect()
+}
+
+fn call_filter(sandbox: &Sandbox) -> Result<BpfProgram, BackendError> {
+    let argument_is = |index, value| {
+        SeccompRule::new(vec![SeccompCondition::new(
+            index,
+            SeccompCmpArgLen::Dword,
+            SeccompCmpOp::Eq,
+            value,
+        )?])
+    };
+    let mut rules = BTreeMap::from(DENIED_CALLS.map(|call| (call, Vec::new())));
+    // It must not type into the user's terminal.
+    rules.insert(libc::SYS_ioctl, vec![argument_is(1, libc::TIOCSTI as _)?]);
+    if !sandbox.network {
+        rules.insert(libc::SYS_socket, Vec::new());
+    } else if !enforces(AccessFs::ResolveUnix) {
+        // The node's control socket needs no token, and this kernel cannot hide it alone.
+        rules.insert(
+            libc::SYS_socket,
+            vec![argument_is(0, libc::AF_UNIX as u64)?],
+        );
+    }
+    let denied = SeccompAction::Errno(libc::EPERM as u32);
+    SeccompFilter::new(
+        rules,
+        SeccompAction::Allow,
+        denied,
+        std::env::consts::ARCH.try_into()?,
+    )?
+    .try_into()
+}
