@@ -175,7 +175,7 @@ async fn import(client: &Client, file: PathBuf, ctx: &Context) -> anyhow::Result
     })?;
     let (mut added, mut left) = (Vec::new(), Vec::new());
     for (name, server) in found.servers {
-        // A file cannot loosen the sandbox.
+        // A file cannot switch the sandbox off.
         let request = AddMcpServer {
             name: name.clone(),
             launch: Launch {

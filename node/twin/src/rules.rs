@@ -166,6 +166,25 @@ mod tests {
     use super::{Permission::*, Risk::*, *};
 
     #[test]
+    fn a_path_cannot_climb_out_of_a_pattern() {
+        for (path, allows, blocks) in [
+            ("drafts/a", true, true),
+            ("other/a", false, false),
+            ("drafts/../a", false, true),
+        ] {
+            let matches = |allowed| {
+                let rule = ToolRule {
+                    allowed,
+                    arguments: [("path".into(), "drafts/*".into())].into(),
+                    ..ToolRule::default()
+                };
+                arguments_match(&rule, &json!({"path": path}))
+            };
+            assert_eq!((matches(true), matches(false)), (allows, blocks), "{path}");
+        }
+    }
+
+    #[test]
     fn who_says_nothing_is_asked_and_never_is_never() {
         for (mode, rule, risk, is_ordered, after_outside_text, expected) in [
             (Mode::Ask, None, Acts, false, false, Ask),

@@ -244,6 +244,15 @@ impl ToolHost {
             .clone()
     }
 
+    /// How many tools their last call did not reach.
+    #[must_use]
+    pub fn count_unreachable(&self) -> usize {
+        self.read()
+            .values()
+            .filter(|entry| entry.unreachable.lock().is_ok_and(|why| why.is_some()))
+            .count()
+    }
+
     /// Folders and addresses that a tool can reach, for a person to read.
     #[must_use]
     pub fn touches(&self, name: &str) -> Vec<String> {

@@ -49,6 +49,18 @@ pub(super) async fn checks(client: &Client) -> Vec<Check> {
         Ok(found) => plugins(&found),
         Err(error) => Check::fail("plugins", error.cause, error.next),
     });
+    let tools: Vec<pagi_api::tools::Tool> = get(client, "/tools").await.unwrap_or_default();
+    checks.extend(tools.into_iter().filter_map(|tool| {
+        let detail = format!(
+            "`{}` failed its last call: {}",
+            tool.definition.name, tool.unreachable?
+        );
+        Some(Check::warn(
+            "tools",
+            detail,
+            "check its server, and call it again",
+        ))
+    }));
     checks.push(inference(&node.inference).await);
     checks
 }

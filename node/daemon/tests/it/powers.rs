@@ -33,6 +33,16 @@ async fn a_hostile_server_fails_its_own_calls_and_cannot_read_the_nodes_secrets(
             "{how}: {}",
             failed.text()
         );
+        if how == "die" {
+            assert!(
+                node.http
+                    .get("/metrics")
+                    .await
+                    .text()
+                    .contains("\npagi_tools_unreachable 1\n")
+            );
+            assert!(home.pagi(&["doctor"]).await.stdout.contains("bad__run"));
+        }
         assert_eq!(
             node.tool("bad__run", json!({"how": "well"})).await["text"],
             "x"

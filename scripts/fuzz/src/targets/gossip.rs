@@ -35,6 +35,12 @@ pub fn coordination_seeds() -> Vec<Vec<u8>> {
             timestamp,
             heads: vec![cid_of(b"one"), cid_of(b"two")],
         },
+        Coordination::SharedEvent {
+            id: "e-1".into(),
+            event_type: pagi_messages::EventType::GoalReceived,
+            payload: json!({"door": "open"}),
+            timestamp,
+        },
         Coordination::TaskBroadcast {
             task: json!({"id": "t-1", "goal": "count", "needs": [1, 1.5, null, true, "x"]}),
             timestamp,

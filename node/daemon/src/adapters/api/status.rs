@@ -82,6 +82,12 @@ impl PagiNode {
             self.gateway.host().list().len() as f64,
         );
         put(
+            "pagi_tools_unreachable",
+            "gauge",
+            "Tools that their last call did not reach.",
+            self.gateway.host().count_unreachable() as f64,
+        );
+        put(
             "pagi_nodes_known",
             "gauge",
             "Other nodes heard lately.",
