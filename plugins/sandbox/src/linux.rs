@@ -60,6 +60,7 @@ pub(crate) fn apply(sandbox: &Sandbox, command: &mut Command) -> io::Result<()> 
     let memory = sandbox.max_memory_bytes;
     let restrict = move || {
         let denied = io::ErrorKind::PermissionDenied;
+        drop_capabilities()?;
         set_parent_process_death_signal(Some(Signal::KILL))?;
         if memory.is_some() {
             setrlimit(
@@ -80,6 +81,29 @@ pub(crate) fn apply(sandbox: &Sandbox, command: &mut Command) -> io::Result<()> 
     // SAFETY: the rules were built above; the closure only makes system calls, and neither allocates nor locks.
     unsafe { command.pre_exec(restrict) };
     Ok(())
+}
+
+/// Keeps only the capabilities over file ownership and modes (capabilities(7)), for a node that runs as root.
+#[allow(unsafe_code, reason = "the C library has no wrapper for these calls")]
+fn drop_capabilities() -> io::Result<()> {
+    const VERSION_3: u32 = 0x2008_0522;
+    /// `CAP_CHOWN`, `CAP_DAC_OVERRIDE` and `CAP_FOWNER`.
+    const KEPT: u32 = 0b1011;
+    let call = |number, sets: &mut [u32; 6]| {
+        let mut header = [VERSION_3, 0];
+        // SAFETY: both arrays have the layout that capget(2) gives for version 3.
+        match unsafe { libc::syscall(number, header.as_mut_ptr(), sets.as_mut_ptr()) } {
+            0 => Ok(()),
+            _ => Err(io::Error::last_os_error()),
+        }
+    };
+    let mut sets = [0; 6];
+    call(libc::SYS_capget, &mut sets)?;
+    let [effective, permitted, ..] = sets;
+    call(
+        libc::SYS_capset,
+        &mut [effective & KEPT, permitted & KEPT, 0, 0, 0, 0],
+    )
 }
 
 fn file_rules(sandbox: &Sandbox) -> Result<RulesetCreated, RulesetError> {

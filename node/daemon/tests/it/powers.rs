@@ -56,6 +56,18 @@ async fn a_hostile_server_fails_its_own_calls_and_cannot_read_the_nodes_secrets(
         .await;
     assert_eq!(added["sandboxed"], read["text"] == "denied");
 
+    if added["sandboxed"] == true {
+        let status = node
+            .tool(
+                "bad__run",
+                json!({"how": "read", "path": "/proc/self/status"}),
+            )
+            .await;
+        let mut lines = status["text"].as_str().unwrap().lines();
+        let held = lines.find_map(|line| line.strip_prefix("CapPrm:")).unwrap();
+        assert_eq!(u64::from_str_radix(held.trim(), 16).unwrap() & !0b1011, 0);
+    }
+
     let user = async {
         let id = until("the question", async || {
             node.get("/approvals").await["calls"][0]["id"]
