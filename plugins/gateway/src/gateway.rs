@@ -118,7 +118,7 @@ impl Gateway {
         &self.installed
     }
 
-    /// The plugins found. Whoever changes what is found holds it for as long as that takes.
+    /// The plugins found. The write lock is held for the whole of a scan, install or removal.
     pub(super) fn found(&self) -> &RwLock<Vec<Plugin>> {
         &self.found
     }
@@ -129,7 +129,7 @@ impl Gateway {
         tokio::task::spawn_blocking(move || sight(&dir)).await.ok()
     }
 
-    /// Loads the plugins anew whenever the configured folder is no longer as it was `seen` last. Ends at
+    /// Reloads the plugins whenever the configured folder changes from `seen`. Ends at
     /// once where none is scanned.
     pub async fn watch(&self, seen: Option<Sight>) {
         let mut loaded = seen;
