@@ -67,7 +67,7 @@ class Node:
         tool = re.sub(r"\W+", "_", what)
         delta = {"counts": [{"target": f"tool:{tool}", "helpful": 1, "harmful": 0}]}
         body = {"parameters": {"twin_id": twin, "critique": what, "delta": delta}}
-        return self.call("POST", "/execute/hive_push", body)["result"]["cid"]
+        return self.call("POST", "/execute/hive_push", body)["cid"]
 
     def end(self, how):
         self.process.send_signal(how)

@@ -27,6 +27,9 @@ pub struct Approval {
     pub question: Option<Question>,
     /// The goal it is for.
     pub goal: String,
+    /// Who gave that goal.
+    #[serde(default)]
+    pub origin: Origin,
     /// When it was asked, RFC 3339.
     pub asked_at: String,
     /// Until when it can be answered, RFC 3339.
@@ -117,6 +120,8 @@ pub enum Origin {
     User,
     /// Another node.
     Peer,
+    /// An MCP client.
+    Mcp,
 }
 
 /// A standing answer for all calls that match. An unset field matches every call, and `*` in a pattern any text.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::approvals::Approval;
+use crate::approvals::{Approval, Origin};
 
 /// `POST /build` and `POST /pagi/context/build`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -80,6 +80,23 @@ pub struct InferResponse {
 pub struct GoalRequest {
     /// What to reach.
     pub goal: String,
+    /// Who gives it. Only the user's own words count as permission for a call.
+    #[serde(default)]
+    pub origin: Origin,
+    /// The reader of the event stream answers approvals, so the goal waits for each and then goes on.
+    #[serde(default)]
+    pub attended: bool,
+}
+
+impl GoalRequest {
+    /// A goal of the user that does not wait for approvals.
+    pub fn new(goal: impl Into<String>) -> Self {
+        Self {
+            goal: goal.into(),
+            origin: Origin::User,
+            attended: false,
+        }
+    }
 }
 
 /// `POST /plan`.
@@ -240,6 +257,8 @@ pub enum Progress {
         /// The new part.
         delta: String,
     },
+    /// An attended goal waits for this answer.
+    Approval(Box<Approval>),
     /// The goal ended.
     Done(Box<Interaction>),
 }

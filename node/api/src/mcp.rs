@@ -4,6 +4,9 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+/// The `Upgrade` header that turns a connection to `/mcp` into MCP's stdio transport.
+pub const STDIO_UPGRADE: &str = "mcp-stdio";
+
 /// `POST /mcp/servers`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct AddMcpServer {

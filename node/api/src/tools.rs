@@ -86,6 +86,11 @@ pub struct ExecuteTool {
     pub parameters: Value,
 }
 
+/// The header that names the tool whose result the body is.
+pub const TOOL_HEADER: &str = "pagi-tool";
+/// The header that says how long the tool took, milliseconds.
+pub const DURATION_HEADER: &str = "pagi-duration-ms";
+
 /// The result of a tool call.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct ToolResult {
@@ -195,6 +200,15 @@ pub trait ToolAccess: Send + Sync {
     async fn approvals(&self) -> Result<Approvals, ApiError>;
     /// Takes the user's word on a call, and makes the call where that is yes.
     async fn answer(&self, id: u64, answer: AnswerApproval) -> Result<Approval, ApiError>;
+    /// Asks whether an MCP client may make a call as a twin: `None` if so, else the approval that now waits.
+    async fn request_call(
+        &self,
+        twin_id: &str,
+        tool: &str,
+        parameters: &Value,
+    ) -> Result<Option<Approval>, ApiError>;
+    /// Waits until a call is done, has failed, is refused or has expired.
+    async fn await_approval(&self, id: u64) -> Result<Approval, ApiError>;
     /// Adds a rule, in place of one for the same calls.
     async fn add_rule(&self, rule: ToolRule) -> Result<ToolRule, ApiError>;
     /// Removes the rules with this id or tool pattern, and returns them.

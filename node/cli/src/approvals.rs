@@ -3,7 +3,9 @@
 use std::io::IsTerminal;
 
 use clap::{Args, Subcommand};
-use pagi_api::approvals::{Answer, AnswerApproval, Approval, ApprovalState, Approvals, ToolRule};
+use pagi_api::approvals::{
+    Answer, AnswerApproval, Approval, ApprovalState, Approvals, Origin, ToolRule,
+};
 use serde_json::Value;
 use time::OffsetDateTime;
 
@@ -45,6 +47,9 @@ struct RuleArgs {
     /// Only where this argument matches
     #[arg(long = "arg", value_name = "NAME=PATTERN")]
     arguments: Vec<String>,
+    /// Only for goals and calls from there
+    #[arg(long, value_parser = ["user", "peer", "mcp"])]
+    origin: Option<String>,
     #[command(flatten)]
     twin: OptionalTwinArg,
 }
@@ -85,6 +90,7 @@ pub async fn approvals(args: ApprovalsArgs, ctx: &Context) -> anyhow::Result<()>
     };
     let rule = ToolRule {
         tool: args.tool,
+        origin: serde_json::from_value(args.origin.into())?,
         twin_id: args.twin.resolve(&client).await?,
         arguments: crate::mcp::variables(&args.arguments)?,
         allowed,
@@ -166,10 +172,12 @@ fn wanted(call: &Approval) -> String {
         };
         text.push_str(&format!("\n     {}: {value}", line(name)));
     }
-    text.push_str(&format!(
-        "\n     {}",
-        render::dim(&format!("for: {}", line(&call.goal)))
-    ));
+    if call.origin == Origin::Mcp {
+        text.push_str("\n     an MCP client asks for this");
+    }
+    if !call.goal.is_empty() {
+        text.push_str(&render::dim(&format!("\n     for: {}", line(&call.goal))));
+    }
     text
 }
 
@@ -197,13 +205,17 @@ fn listed(found: &Approvals, width: Option<usize>) -> String {
         );
     }
     if !found.rules.is_empty() {
-        let mut table = Table::new(&["TOOL", "WITHOUT ASKING", "TWIN", "ID", "ARGUMENTS"]);
+        let mut table = Table::new(&["TOOL", "WITHOUT ASKING", "TWIN", "FROM", "ID", "ARGUMENTS"]);
         for rule in &found.rules {
             let allowed = if rule.allowed { "always" } else { "never" };
             table.row([
                 rule.tool.clone(),
                 allowed.to_owned(),
                 rule.twin_id.clone().unwrap_or_else(|| "all".into()),
+                rule.origin.map_or_else(
+                    || "all".into(),
+                    |origin| render::value(&serde_json::json!(origin)),
+                ),
                 rule.id.clone(),
                 serde_json::json!(rule.arguments).to_string(),
             ]);
@@ -230,38 +242,77 @@ fn settled(call: &Approval) -> String {
 /// Asks for the user's word on calls that a goal left waiting, where somebody is at the terminal. Gives whether all
 /// went as the user said.
 pub async fn ask_now(client: &Client, calls: &[Approval], ctx: &Context) -> anyhow::Result<bool> {
-    let stdin = std::io::stdin();
     let mut all = true;
     for call in calls {
-        if ctx.json || ctx.quiet || !stdin.is_terminal() {
+        if !can_ask(ctx) {
             if !ctx.json {
                 ctx.print(&format!("\n{}", wanted(call)))?;
             }
             all = false;
             continue;
         }
-        write_stderr_part(&format!(
-            "\n{}\nDo it? [y]es, [a]lways, [n]o, ne[v]er; anything else decides later: ",
-            wanted(call)
-        ));
-        let line = tokio::task::spawn_blocking(|| {
-            let mut word = String::new();
-            std::io::stdin().read_line(&mut word).map(|_| word)
-        });
-        let word = tokio::select! {
-            word = line => word??,
-            // What is not answered waits.
-            Ok(()) = tokio::signal::ctrl_c() => return Err(interrupted().into()),
-        };
-        let Some(word) = read(&word) else {
+        let Some(call) = ask_one(client, call).await? else {
             all = false;
             continue;
         };
-        let call = answer(client, call.id, word, Value::Null).await?;
         ctx.print(&settled(&call))?;
         all &= call.state != ApprovalState::Failed;
     }
     Ok(all)
+}
+
+/// Whether somebody is at the terminal to answer.
+pub fn can_ask(ctx: &Context) -> bool {
+    !ctx.json && !ctx.quiet && std::io::stdin().is_terminal()
+}
+
+/// Reads a line that the user types after `prompt`.
+pub async fn prompt(prompt: &str) -> anyhow::Result<String> {
+    write_stderr_part(prompt);
+    let line = tokio::task::spawn_blocking(|| std::io::stdin().lines().next().transpose());
+    tokio::select! {
+        line = line => Ok(line??.unwrap_or_default()),
+        Ok(()) = tokio::signal::ctrl_c() => Err(interrupted().into()),
+    }
+}
+
+/// Puts a call or a question to the user; `None` if they leave it for later.
+pub async fn ask_one(client: &Client, call: &Approval) -> anyhow::Result<Option<Approval>> {
+    let choices = match call.question {
+        Some(_) => "Answer it? [y]es, [n]o",
+        None => "Do it? [y]es, [a]lways, [n]o, ne[v]er",
+    };
+    let typed = prompt(&format!(
+        "\n{}\n{choices}; anything else decides later: ",
+        wanted(call)
+    ))
+    .await?;
+    let Some(decision) = read(&typed) else {
+        return Ok(None);
+    };
+    let schema = call
+        .question
+        .as_ref()
+        .map(|question| &question.schema)
+        .filter(|_| matches!(decision, Answer::Once | Answer::Always));
+    let mut pairs = Vec::new();
+    for (name, _) in schema
+        .and_then(|schema| schema["properties"].as_object())
+        .into_iter()
+        .flatten()
+    {
+        let value = prompt(&format!("{}: ", render::clean_line(name))).await?;
+        pairs.extend((!value.is_empty()).then(|| format!("{name}={value}")));
+    }
+    Ok(Some(
+        answer(
+            client,
+            call.id,
+            decision,
+            crate::pairs::parameters(&pairs, schema)?,
+        )
+        .await?,
+    ))
 }
 
 fn read(word: &str) -> Option<Answer> {
@@ -282,6 +333,7 @@ mod tests {
 
     fn call() -> Approval {
         Approval {
+            origin: Origin::User,
             after_outside_text: false,
             effect: Default::default(),
             question: None,

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::{Args, Subcommand};
 use pagi_api::{
     swarm::{ArtifactView, EvidenceView, RejectArtifact},
-    tools::{ExecuteTool, ToolResult},
+    tools::ExecuteTool,
 };
 use pagi_playbook::{Bullet, Delta, Setting};
 use serde_json::{Value, json};
@@ -124,7 +124,7 @@ pub async fn artifact(command: ArtifactCommand, ctx: &Context) -> anyhow::Result
                 parameters: json!({"twin_id": twin.twin_id, "critique": args.critique,
                                    "delta": delta, "evidence": args.evidence}),
             };
-            let pushed: ToolResult = client.post("/execute/hive_push", &body).await?;
+            let pushed = client.execute("hive_push", &body).await?;
             let cid = pushed.result["cid"].as_str().unwrap_or_default();
             let one: ArtifactView = client.get(&format!("/artifacts/{}", encode(cid))).await?;
             let spoken = Spoken::ask(&client).await;

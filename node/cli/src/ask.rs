@@ -11,7 +11,7 @@ use super::{
     select::{OptionalTwinArg, TwinArg},
 };
 use crate::{
-    client::{SseStream, encode, event_data},
+    client::{Client, SseStream, encode, event_data},
     render,
 };
 
@@ -63,9 +63,13 @@ pub async fn ask(args: AskArgs, ctx: &Context) -> anyhow::Result<()> {
     let client = ctx.client()?;
     let twin = args.twin.resolve(&client).await?;
     let path = format!("/interact/{}", encode(&twin.twin_id));
-    let mut stream = client.post_stream(&path, &GoalRequest { goal }).await?;
+    let request = GoalRequest {
+        attended: approvals::can_ask(ctx),
+        ..GoalRequest::new(goal)
+    };
+    let mut stream = client.post_stream(&path, &request).await?;
     let outcome = tokio::select! {
-        outcome = watch(&mut stream, ctx) => outcome?,
+        outcome = crate::mcp::attend(&client, ctx, watch(&client, &mut stream, ctx)) => outcome?,
         Ok(()) = tokio::signal::ctrl_c() => return Err(left_alone().into()),
     };
     if ctx.json {
@@ -109,7 +113,11 @@ fn left_alone() -> CliError {
 }
 
 /// Shows what happens until the goal ends.
-async fn watch(stream: &mut SseStream, ctx: &Context) -> anyhow::Result<Interaction> {
+async fn watch(
+    client: &Client,
+    stream: &mut SseStream,
+    ctx: &Context,
+) -> anyhow::Result<Interaction> {
     let live = Live::new(ctx);
     let mut in_text = false;
     while let Some(event) = stream.next().await? {
@@ -123,6 +131,16 @@ async fn watch(stream: &mut SseStream, ctx: &Context) -> anyhow::Result<Interact
                     live.end_text();
                 }
                 live.step(&event_data(&event)?)?;
+            }
+            "approval" => {
+                let answered = approvals::ask_one(client, &event_data(&event)?).await?;
+                if answered.is_none() {
+                    return Err(CliError::new(
+                        "the call waits for your word",
+                        "`pagi approvals` shows how to answer",
+                    )
+                    .into());
+                }
             }
             "done" | "problem" => {
                 if in_text {

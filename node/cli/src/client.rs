@@ -17,7 +17,11 @@ use hyper::{
     header,
 };
 use hyper_util::rt::TokioIo;
-use pagi_api::{Problem, sse::SseParser};
+use pagi_api::{
+    Problem,
+    sse::SseParser,
+    tools::{DURATION_HEADER, ExecuteTool, ToolResult},
+};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 use tokio::{
@@ -173,26 +177,82 @@ impl Client {
         }
     }
 
+    /// Calls a tool.
+    ///
+    /// # Errors
+    /// As [`Client::get`].
+    pub async fn execute(&self, tool: &str, call: &ExecuteTool) -> Result<ToolResult, CliError> {
+        let path = format!("/execute/{}", encode(tool));
+        let (headers, result) = self
+            .call_with_headers(Method::POST, &path, Some(encode_body(call)?))
+            .await?;
+        let duration_ms = headers
+            .get(DURATION_HEADER)
+            .and_then(|value| value.to_str().ok()?.parse().ok());
+        Ok(ToolResult {
+            tool: tool.to_owned(),
+            status: "ok".into(),
+            result,
+            duration_ms: duration_ms.unwrap_or_default(),
+        })
+    }
+
+    /// A connection to `path` that goes on in another protocol (RFC 9110, section 7.8).
+    ///
+    /// # Errors
+    /// As [`Client::get`].
+    pub async fn upgrade(
+        &self,
+        path: &str,
+        protocol: &'static str,
+    ) -> Result<impl AsyncRead + AsyncWrite, CliError> {
+        let mut request = self.request(Method::GET, path, None, "*/*", None)?;
+        for (name, value) in [(header::CONNECTION, "upgrade"), (header::UPGRADE, protocol)] {
+            request
+                .headers_mut()
+                .insert(name, header::HeaderValue::from_static(value));
+        }
+        let response = self.send(request).await?;
+        if !response.status().is_informational() {
+            return Err(problem(response.status(), &read_body(response).await?));
+        }
+        hyper::upgrade::on(response)
+            .await
+            .map(TokioIo::new)
+            .map_err(|error| lost(&error))
+    }
+
     async fn call<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
         body: Option<Bytes>,
     ) -> Result<T, CliError> {
+        Ok(self.call_with_headers(method, path, body).await?.1)
+    }
+
+    async fn call_with_headers<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Bytes>,
+    ) -> Result<(header::HeaderMap, T), CliError> {
         let request = self.request(method, path, body, "application/json", None)?;
         let answer = timeout(ANSWER, async {
             let response = self.send(request).await?;
-            let status = response.status();
+            let (status, headers) = (response.status(), response.headers().clone());
             let bytes = read_body(response).await?;
             if !status.is_success() {
                 return Err(problem(status, &bytes));
             }
-            serde_json::from_slice(&bytes).map_err(|error| {
-                CliError::new(
-                    format!("the node's answer to {path} cannot be read: {error}"),
-                    "use a `pagi` of the node's version; `pagi doctor` compares them",
-                )
-            })
+            serde_json::from_slice(&bytes)
+                .map(|value| (headers, value))
+                .map_err(|error| {
+                    CliError::new(
+                        format!("the node's answer to {path} cannot be read: {error}"),
+                        "use a `pagi` of the node's version; `pagi doctor` compares them",
+                    )
+                })
         });
         answer.await.unwrap_or_else(|_| {
             let cause = format!("the node did not answer within {} s", ANSWER.as_secs());
@@ -439,7 +499,7 @@ where
     let handshake = http1::handshake(TokioIo::new(stream)).await;
     let (mut sender, connection) = handshake.map_err(|error| lost(&error))?;
     // The task ends with the connection; what goes wrong there shows in the answer's body too.
-    tokio::spawn(connection);
+    tokio::spawn(connection.with_upgrades());
     sender
         .send_request(request)
         .await

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::{Args, Subcommand};
 use pagi_api::{
-    tools::{ExecuteTool, ToolResult},
+    tools::ExecuteTool,
     trust::{AddCredential, Claim, CredentialView, IssueCredential},
 };
 use pagi_credentials::proof;
@@ -176,7 +176,7 @@ pub async fn cred(command: CredCommand, ctx: &Context) -> anyhow::Result<()> {
                 twin_id: None,
                 parameters: json!({ "credential": credential }),
             };
-            let checked: ToolResult = client.post("/execute/vc_verify", &body).await?;
+            let checked = client.execute("vc_verify", &body).await?;
             verdict(&checked.result, ctx)
         }
     }

@@ -339,7 +339,7 @@ async fn dispatch(
         Command::Approve(args) => approvals::decide(args, true, ctx).await,
         Command::Deny(args) => approvals::decide(args, false, ctx).await,
         Command::Folder(command) => folder::folder(command, ctx).await,
-        Command::Skill(command) => skill::skill(command, ctx),
+        Command::Skill(command) => skill::skill(command, ctx).await,
         Command::Plan(args) => ask::plan(args, ctx).await,
         Command::Twin(command) => twin::twin(command, ctx).await,
         Command::Memory(command) => memory::memory(command, ctx).await,

@@ -1,12 +1,17 @@
 //! `pagi mcp`: MCP servers, whose tools the twins can use.
 
-use std::{collections::BTreeMap, io::IsTerminal, path::PathBuf};
+mod import;
+
+use std::{collections::BTreeMap, io::IsTerminal, path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
-use pagi_api::mcp::{AddMcpServer, Launch, McpServer};
-use serde::Deserialize;
+use pagi_api::{
+    approvals::{ApprovalState, Approvals},
+    mcp::{AddMcpServer, Launch, McpServer, STDIO_UPGRADE},
+};
+use tokio::io::AsyncWriteExt;
 
-use super::{CliError, Context};
+use super::{CliError, Context, approvals};
 use crate::{
     client::{Client, encode},
     render::{self, Table},
@@ -19,12 +24,11 @@ pub enum McpCommand {
     List,
     /// Start an MCP server and take in its tools
     #[command(after_help = EXAMPLE)]
-    Add(AddArgs),
-    /// Take in the servers of a file that another program has, such as .mcp.json or claude_desktop_config.json
-    Import {
-        /// The file
-        file: PathBuf,
-    },
+    Add(Box<AddArgs>),
+    /// Take in the servers of Claude, Cursor, VS Code and Codex
+    Import(import::ImportArgs),
+    /// Be an MCP server on standard input and output, for a client to start
+    Serve,
     /// Check that a server answers, and log in if it wants that
     Test {
         /// Its name
@@ -54,6 +58,12 @@ pub struct AddArgs {
     /// A header to send there
     #[arg(long, value_name = "NAME=VALUE")]
     header: Vec<String>,
+    /// An OAuth client id, for a server that does not register clients by itself
+    #[arg(long, requires = "url")]
+    client_id: Option<String>,
+    /// The secret of that client
+    #[arg(long, requires = "client_id")]
+    client_secret: Option<String>,
     /// A folder it may change, besides those in its arguments
     #[arg(long, value_name = "DIR")]
     write: Vec<PathBuf>,
@@ -71,12 +81,8 @@ pub struct AddArgs {
     command: Vec<String>,
 }
 
-/// A file with servers. Most programs call them `mcpServers`, some `servers`.
-#[derive(Deserialize)]
-struct Foreign {
-    #[serde(alias = "servers", rename = "mcpServers", default)]
-    servers: BTreeMap<String, Launch>,
-}
+/// How often a waiting command looks at the servers.
+const POLL: Duration = Duration::from_millis(500);
 
 /// Runs a `pagi mcp` command.
 pub async fn mcp(command: McpCommand, ctx: &Context) -> anyhow::Result<()> {
@@ -101,10 +107,12 @@ pub async fn mcp(command: McpCommand, ctx: &Context) -> anyhow::Result<()> {
                     no_network: args.no_network,
                     no_sandbox: args.no_sandbox,
                     timeout_s: args.timeout,
-                    ..Launch::default()
+                    client_id: args.client_id,
+                    client_secret: args.client_secret,
                 },
             };
             let server = add(&client, &request, ctx).await?;
+            let server = await_login(&client, server, ctx).await?;
             ctx.show(&server, || told(&server))
         }
         McpCommand::Test { name } => {
@@ -114,9 +122,11 @@ pub async fn mcp(command: McpCommand, ctx: &Context) -> anyhow::Result<()> {
                     &serde_json::json!({}),
                 )
                 .await?;
+            let server = await_login(&client, server, ctx).await?;
             ctx.show(&server, || told(&server))
         }
-        McpCommand::Import { file } => import(&client, file, ctx).await,
+        McpCommand::Import(args) => import::import(&client, args, ctx).await,
+        McpCommand::Serve => serve(&client).await,
         McpCommand::Remove { name } => {
             let path = format!("/mcp/servers/{}", encode(&name));
             let server: McpServer = client.delete(&path).await?;
@@ -159,49 +169,93 @@ async fn add(
     client.post("/mcp/servers", request).await
 }
 
-async fn import(client: &Client, file: PathBuf, ctx: &Context) -> anyhow::Result<()> {
-    let place = file.display().to_string();
-    let text = std::fs::read_to_string(&file).map_err(|error| {
-        CliError::new(
-            format!("{place} cannot be read: {error}"),
-            "name another file",
-        )
-    })?;
-    let found: Foreign = serde_json::from_str(&text).map_err(|error| {
-        CliError::new(
-            format!("{place} has no MCP servers: {error}"),
-            "it is JSON with `mcpServers`",
-        )
-    })?;
-    let (mut added, mut left) = (Vec::new(), Vec::new());
-    for (name, server) in found.servers {
-        // A file cannot switch the sandbox off.
-        let request = AddMcpServer {
-            name: name.clone(),
-            launch: Launch {
-                no_sandbox: false,
-                write: Vec::new(),
-                ..server
-            },
-        };
-        match add(client, &request, ctx).await {
-            Ok(server) => added.push(server),
-            Err(error) => left.push(format!("{name}: {}", error.cause)),
+/// At a terminal, waits until a login that has begun is over.
+async fn await_login(
+    client: &Client,
+    mut server: McpServer,
+    ctx: &Context,
+) -> Result<McpServer, CliError> {
+    if server.login_url.is_none() || !approvals::can_ask(ctx) {
+        return Ok(server);
+    }
+    ctx.note(&told(&server));
+    let again = format!("`pagi mcp test {}` tries again", server.name);
+    while server.login_url.is_some() {
+        tokio::time::sleep(POLL).await;
+        let all: Vec<McpServer> = client.get("/mcp/servers").await?;
+        server = all
+            .into_iter()
+            .find(|one| one.name == server.name)
+            .ok_or_else(|| CliError::new("the server was removed", "add it again"))?;
+    }
+    match server.error {
+        Some(error) => Err(CliError::new(error, again)),
+        None => Ok(server),
+    }
+}
+
+/// Joins the standard streams to the node's MCP server.
+async fn serve(client: &Client) -> anyhow::Result<()> {
+    let (mut from_node, mut to_node) =
+        tokio::io::split(client.upgrade("/mcp", STDIO_UPGRADE).await?);
+    let mut output =
+        std::pin::pin!(async { tokio::io::copy(&mut from_node, &mut tokio::io::stdout()).await });
+    let mut stdin = tokio::io::stdin();
+    tokio::select! {
+        sent = tokio::io::copy(&mut stdin, &mut to_node) => sent?,
+        _ = &mut output => return Err(CliError::after_output("the node closed the connection", "`pagi up` starts it").into()),
+    };
+    // Requests that were sent are still answered.
+    to_node.shutdown().await?;
+    Ok(output.await.map(drop)?)
+}
+
+/// While `work` runs, shows the servers' progress at a terminal and puts their questions to the user.
+pub async fn attend<T>(client: &Client, ctx: &Context, work: impl Future<Output = T>) -> T {
+    let watch = async {
+        if approvals::can_ask(ctx)
+            && let Err(error) = watch_servers(client, ctx).await
+        {
+            ctx.note(&format!("{error}; `pagi approvals` shows what waits"));
+        }
+        std::future::pending().await
+    };
+    tokio::select! {
+        result = work => result,
+        never = watch => never,
+    }
+}
+
+async fn watch_servers(client: &Client, ctx: &Context) -> anyhow::Result<()> {
+    let (mut shown, mut last_asked) = (BTreeMap::new(), 0);
+    loop {
+        tokio::time::sleep(POLL).await;
+        for server in client.get::<Vec<McpServer>>("/mcp/servers").await? {
+            if let Some(progress) = server.progress
+                && shown.insert(server.name.clone(), progress.clone()).as_ref() != Some(&progress)
+            {
+                ctx.note(&render::dim(&render::clean_line(&format!(
+                    "{}: {progress}",
+                    server.name
+                ))));
+            }
+        }
+        for call in client
+            .get::<Approvals>("/approvals")
+            .await?
+            .calls
+            .iter()
+            .rev()
+        {
+            if call.question.is_some()
+                && call.state == ApprovalState::Waiting
+                && call.id > last_asked
+            {
+                last_asked = call.id;
+                approvals::ask_one(client, call).await?;
+            }
         }
     }
-    ctx.show(&added, || {
-        let lines: Vec<String> = added.iter().map(told).collect();
-        lines.join("\n")
-    })?;
-    if left.is_empty() {
-        return Ok(());
-    }
-    let cause = format!("not taken in: {}", left.join("; "));
-    Err(CliError::after_output(
-        cause,
-        "correct them in the file, or add each with `pagi mcp add`",
-    )
-    .into())
 }
 
 fn told(server: &McpServer) -> String {
@@ -237,25 +291,4 @@ fn listed(servers: &[McpServer], width: Option<usize>) -> String {
         ]);
     }
     table.render(width)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn files_of_other_programs_are_read() {
-        for text in [
-            r#"{"mcpServers": {"a": {"command": "x", "args": ["1"]}}, "other": 1}"#,
-            r#"{"servers": {"a": {"type": "stdio", "command": "x", "args": ["1"]}}}"#,
-        ] {
-            let found: Foreign = serde_json::from_str(text).unwrap();
-            assert_eq!(found.servers["a"].command, "x");
-        }
-        assert_eq!(
-            variable("A=b=c").unwrap(),
-            ("A".to_owned(), "b=c".to_owned())
-        );
-        assert!(variable("=b").is_err() && variable("A").is_err());
-    }
 }

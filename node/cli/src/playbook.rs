@@ -14,7 +14,7 @@ use pagi_api::{
         ArtifactView, PlaybookChange, PlaybookCheck, PlaybookDiff, PlaybookView, RevertPlaybook,
         RevisionView,
     },
-    tools::{ExecuteTool, ToolResult},
+    tools::ExecuteTool,
 };
 use pagi_messages::ArtifactStatus;
 use pagi_store::{Store, StoreError};
@@ -205,7 +205,7 @@ async fn import(
             "twin_id": twin_id, "critique": critique, "updated_playbook": toml,
         }),
     };
-    let pushed: ToolResult = client.post("/execute/hive_push", &body).await?;
+    let pushed = client.execute("hive_push", &body).await?;
     match pushed.result["cid"].as_str() {
         Some(cid) => judged(client, cid).await,
         None => Err(CliError::new(

@@ -1,6 +1,8 @@
 //! `pagi plugin`.
 
-use std::path::PathBuf;
+mod new;
+
+use std::{io::IsTerminal, path::PathBuf};
 
 use clap::Subcommand;
 use pagi_api::tools::{InstallPlugin, Plugin, Powers};
@@ -17,6 +19,14 @@ use crate::{
 pub enum PluginCommand {
     /// List the plugins that were found, loaded or not
     List,
+    /// Create a folder with a plugin that is ready to build and install
+    New {
+        /// The name of the plugin, its folder and its first tool
+        name: String,
+        /// Its language.
+        #[command(flatten)]
+        language: new::Language,
+    },
     /// Try a plugin, copy it into the node and load it, now and at every start
     Install {
         /// Its folder, with a manifest.toml
@@ -50,10 +60,10 @@ pub enum PluginCommand {
 
 /// Runs a `pagi plugin` command.
 pub async fn plugin(command: PluginCommand, ctx: &Context) -> anyhow::Result<()> {
-    let client = ctx.client()?;
     match command {
+        PluginCommand::New { name, language } => new::run(&name, &language, ctx),
         PluginCommand::List => {
-            let plugins: Vec<Plugin> = client.get("/plugins").await?;
+            let plugins: Vec<Plugin> = ctx.client()?.get("/plugins").await?;
             ctx.show(&plugins, || list(ctx, &plugins))
         }
         PluginCommand::Install {
@@ -83,6 +93,10 @@ pub async fn plugin(command: PluginCommand, ctx: &Context) -> anyhow::Result<()>
                 let cause = format!("the path {} is not text", path.display());
                 return Err(CliError::usage(cause, "rename the folder").into());
             };
+            let client = ctx.client()?;
+            if !ctx.json && std::io::stderr().is_terminal() {
+                ctx.note("installing; compiling WebAssembly may take a while");
+            }
             let plugin: Plugin = client
                 .post("/plugins", &InstallPlugin { path, powers })
                 .await?;
@@ -118,7 +132,7 @@ pub async fn plugin(command: PluginCommand, ctx: &Context) -> anyhow::Result<()>
         }
         PluginCommand::Remove { name } => {
             let path = format!("/plugins/{}", encode(&name));
-            let plugin: Plugin = client.delete(&path).await?;
+            let plugin: Plugin = ctx.client()?.delete(&path).await?;
             ctx.show(&plugin, || {
                 format!("removed {}", render::clean_line(&plugin.name))
             })

@@ -1,5 +1,9 @@
 //! `pagi skill`: Agent Skills in the data directory. A node reads them again for each goal.
 
+mod sharing;
+
+use std::path::PathBuf;
+
 use pagi_skills::Skill;
 
 use crate::{CliError, Context, render};
@@ -11,9 +15,15 @@ pub enum SkillCommand {
     List,
     /// Copy a skill into the node
     Install {
-        /// Its folder, with a SKILL.md
-        folder: std::path::PathBuf,
+        /// Its folder, with a SKILL.md, or the CID that `pagi skill export` printed
+        #[arg(value_name = "DIR|CID")]
+        folder: PathBuf,
+        /// Take it by CID only if this DID signed it
+        #[arg(long, value_name = "DID")]
+        author: Option<String>,
     },
+    /// Turn what the swarm learned into a skill, or share one of yours: signed, under a CID
+    Export(sharing::ExportArgs),
     /// Remove an installed skill
     Remove {
         /// Its name
@@ -22,7 +32,7 @@ pub enum SkillCommand {
 }
 
 /// Runs a `pagi skill` command.
-pub fn skill(command: SkillCommand, ctx: &Context) -> anyhow::Result<()> {
+pub async fn skill(command: SkillCommand, ctx: &Context) -> anyhow::Result<()> {
     let installed = pagi_skills::installed_in(&ctx.data_dir);
     let found = pagi_skills::find(&ctx.data_dir);
     match command {
@@ -42,7 +52,18 @@ pub fn skill(command: SkillCommand, ctx: &Context) -> anyhow::Result<()> {
             }
             ctx.show(&skills, || table.render(ctx.width))
         }
-        SkillCommand::Install { folder } => {
+        SkillCommand::Export(args) => sharing::export(args, ctx).await,
+        SkillCommand::Install { folder, author } => {
+            if let Some(cid) = folder.to_str().and_then(|text| text.parse().ok()) {
+                return sharing::install(cid, author, ctx).await;
+            }
+            if author.is_some() {
+                return Err(CliError::usage(
+                    "a folder has no signature",
+                    "give a CID, or leave --author out",
+                )
+                .into());
+            }
             let skill =
                 Skill::open(&folder).and_then(|skill| Skill::unpack(&skill.bundle()?, &installed));
             let skill = skill.map_err(|error| {

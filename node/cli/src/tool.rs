@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use clap::{Args, Subcommand};
-use pagi_api::tools::{AllowTool, ExecuteTool, RegisterTool, Tool, ToolDefinition, ToolResult};
+use pagi_api::tools::{AllowTool, ExecuteTool, RegisterTool, Tool, ToolDefinition};
 use serde_json::{Value, json};
 
 use super::{
@@ -113,12 +113,12 @@ pub async fn tool(command: ToolCommand, ctx: &Context) -> anyhow::Result<()> {
         } => {
             let parameters = call_parameters(&client, &name, &parameters).await?;
             let twin_id = twin.resolve(&client).await?;
-            let path = format!("/execute/{}", encode(&name));
             let body = ExecuteTool {
                 twin_id,
                 parameters,
             };
-            let result: ToolResult = match client.post(&path, &body).await {
+            let result = match crate::mcp::attend(&client, ctx, client.execute(&name, &body)).await
+            {
                 Ok(result) => result,
                 Err(error) => return Err(explain(error, &name, &client).await.into()),
             };

@@ -18,6 +18,7 @@ mod config;
 mod extract;
 mod failure;
 pub mod guard;
+mod mcp;
 mod openapi;
 mod routes;
 mod server;

@@ -31,10 +31,17 @@ pub(crate) async fn shield(request: Request, next: Next) -> Response {
     with_safe_headers(response)
 }
 
+/// Marks a response of another protocol, whose errors keep their form.
+#[derive(Clone)]
+pub(crate) struct OwnErrors;
+
 fn as_problem(response: Response) -> Response {
     let status = response.status();
     let is_error = status.is_client_error() || status.is_server_error();
-    if !is_error || is_problem(response.headers()) {
+    if !is_error
+        || is_problem(response.headers())
+        || response.extensions().get::<OwnErrors>().is_some()
+    {
         return response;
     }
     let mut problem = Failure::plain(status).into_response();

@@ -38,6 +38,11 @@ impl Work {
         self.closing.clone().cancelled_owned()
     }
 
+    /// The same as a token.
+    pub(crate) fn closing_token(&self) -> CancellationToken {
+        self.closing.child_token()
+    }
+
     /// Ends the work: at once what waits for news, within `grace` the rest.
     pub(crate) async fn close(&self, grace: Duration) {
         self.closing.cancel();

@@ -10,7 +10,6 @@ use pagi_api::{
     approvals::{
         Answer, AnswerApproval, Approval, ApprovalState, Approvals, Effect, Question, ToolRule,
     },
-    goal::PlannedStep,
     now_text,
 };
 use pagi_messages::EventType;
@@ -20,13 +19,8 @@ use serde_json::{Value, json};
 use crate::{
     error::TwinError,
     mind::{Mind, event_now},
-    planner::{
-        self,
-        answer::{CallFailure, Judged},
-    },
     private::shown,
-    rules::{Permission, Wanted, permission, with_rule},
-    trace::Trace,
+    rules::with_rule,
 };
 
 /// The documents that hold the calls, by their numbers.
@@ -37,6 +31,9 @@ const LASTS: Duration = Duration::from_secs(24 * 3600);
 const MOST: usize = 200;
 /// How long a server waits for the answer to its question.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// How often a waiting goal looks whether its approval has expired.
+const EXPIRY_CHECK: Duration = Duration::from_secs(60);
 
 /// What happens to calls that change something, where nothing was said of the tool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
@@ -95,7 +92,8 @@ impl Mind {
             waits
                 && (&*call.twin_id, &*call.tool, &call.parameters)
                     == (twin_id, tool, &draft.parameters)
-                && call.effect == draft.effect
+                && (&call.effect, call.origin, call.after_outside_text)
+                    == (&draft.effect, draft.origin, draft.after_outside_text)
                 && draft.question.is_none()
         });
         if let Some(same) = same {
@@ -136,9 +134,7 @@ impl Mind {
         } = answer;
         // One at a time, so that no call is made twice.
         let one = self.inner.approving.lock().await;
-        let known = self.store().document(&call_name(id))?;
-        let known = known.and_then(|known| serde_json::from_value::<Approval>(known).ok());
-        let mut approval = at(Timestamp::now(), known.ok_or(TwinError::NoApproval(id))?);
+        let mut approval = self.approval(id)?;
         if approval.state != ApprovalState::Waiting {
             return Err(TwinError::Answered(id));
         }
@@ -184,6 +180,7 @@ impl Mind {
             let mut rule = ToolRule {
                 tool: approval.tool.clone(),
                 twin_id: Some(approval.twin_id.clone()),
+                origin: is_yes.then_some(approval.origin),
                 allowed: is_yes,
                 after_outside_text: approval.after_outside_text,
                 fingerprint: approval.effect.fingerprint.clone().filter(|_| is_yes),
@@ -196,6 +193,7 @@ impl Mind {
         // It waits no longer, so nobody can answer it again while the tool runs.
         drop(one);
         if !is_yes {
+            self.inner.settled.notify_waiters();
             return Ok(approval);
         }
         let called = self
@@ -222,6 +220,7 @@ impl Mind {
         self.store()
             .write(settled(Batch::new().event(event), &approval))
             .await?;
+        self.inner.settled.notify_waiters();
         Ok(approval)
     }
 
@@ -249,120 +248,32 @@ impl Mind {
         tokio::time::timeout(QUESTION_TIMEOUT, answer).await.ok()?
     }
 
-    /// A call of a running goal as the user would be shown it.
-    fn draft(&self, trace: &Trace, tool: &str, parameters: &Value) -> Approval {
-        let facts = self.inner.tools.facts(tool, parameters);
-        let (tool, effect) = facts.map_or_else(
-            || (tool.to_owned(), Effect::default()),
-            |facts| (facts.tool, facts.effect),
-        );
-        Approval {
-            twin_id: trace.twin.twin_id.clone(),
-            tool,
-            parameters: parameters.clone(),
-            goal: trace.goal.clone(),
-            effect,
-            after_outside_text: trace.read_outside_text,
-            ..Approval::default()
-        }
-    }
-
-    /// Why a call may not be made, or not yet. One that needs the user's word is kept for it.
-    pub(crate) async fn unpermitted(
-        &self,
-        trace: &mut Trace,
-        tool: &str,
-        parameters: &Value,
-    ) -> Result<Option<CallFailure>, TwinError> {
-        let Some(facts) = self.inner.tools.facts(tool, parameters) else {
-            return Ok(None);
-        };
-        let rule = self.tool_rule(trace, tool, parameters)?;
-        // What other nodes may call is set in `[work] tools`.
-        if trace.guest.is_some() && rule != Some(false) {
-            return Ok(None);
-        }
-        let is_named = self
-            .tells_all(&trace.twin.twin_id, &trace.goal, parameters)
-            .await;
-        let wanted = Wanted {
-            risk: facts.risk,
-            is_named,
-            is_ordered: is_named && planner::orders_call(&trace.goal, tool),
-            after_outside_text: trace.read_outside_text,
-        };
-        let message = match permission(self.inner.config.permission, rule, wanted) {
-            Permission::Granted => return Ok(None),
-            Permission::Never => never(tool),
-            Permission::ReadOnly => read_only(tool),
-            Permission::Ask => {
-                let asked = self.ask_user(self.draft(trace, tool, parameters));
-                trace.approvals.push(asked.await?);
-                format!(
-                    "`{tool}` was not called: the user is asked first, and will have it done or not"
-                )
+    /// Waits until a call is done, has failed, is refused or has expired.
+    ///
+    /// # Errors
+    /// [`TwinError::NoApproval`], and those of the store.
+    pub async fn await_approval(&self, id: u64) -> Result<Approval, TwinError> {
+        loop {
+            let settled = self.inner.settled.notified();
+            let approval = self.approval(id)?;
+            if !matches!(
+                approval.state,
+                ApprovalState::Waiting | ApprovalState::Begun
+            ) {
+                return Ok(approval);
             }
-        };
-        Ok(Some(CallFailure {
-            kind: "denied".into(),
-            message,
-        }))
-    }
-
-    /// Keeps a call that the goal may mean, for the user to decide on.
-    pub(crate) async fn held(
-        &self,
-        trace: &mut Trace,
-        goal: &str,
-        step: PlannedStep,
-    ) -> Result<Judged, TwinError> {
-        let PlannedStep {
-            tool, parameters, ..
-        } = step;
-        let wanted = Wanted {
-            risk: crate::ports::Risk::Acts,
-            is_named: false,
-            is_ordered: false,
-            after_outside_text: false,
-        };
-        let rule = self.tool_rule(trace, &tool, &parameters)?;
-        let refused = match permission(self.inner.config.permission, rule, wanted) {
-            Permission::Never => Some(never(&tool)),
-            Permission::ReadOnly => Some(read_only(&tool)),
-            Permission::Granted | Permission::Ask => None,
-        };
-        if let Some(why) = refused {
-            return Ok(Judged {
-                reached: false,
-                output: format!("Not done: {why}."),
-                contributed: Vec::new(),
-            });
+            let _ = tokio::time::timeout(EXPIRY_CHECK, settled).await;
         }
-        let output =
-            format!("`{tool}` would do this. It may change things, so it waits for your word.");
-        let asked = self.ask_user(Approval {
-            goal: goal.to_owned(),
-            ..self.draft(trace, &tool, &parameters)
-        });
-        trace.approvals.push(asked.await?);
-        Ok(Judged {
-            reached: false,
-            output,
-            contributed: Vec::new(),
-        })
     }
-}
 
-fn never(tool: &str) -> String {
-    format!(
-        "you said that `{tool}` is never to be called; `pagi approvals forget {tool}` takes that back"
-    )
-}
-
-fn read_only(tool: &str) -> String {
-    format!(
-        "`{tool}` may change things, and on this node nothing does (`tools.mode` is \"read-only\")"
-    )
+    fn approval(&self, id: u64) -> Result<Approval, TwinError> {
+        let known = self.store().document(&call_name(id))?;
+        let known = known.and_then(|known| serde_json::from_value(known).ok());
+        Ok(at(
+            Timestamp::now(),
+            known.ok_or(TwinError::NoApproval(id))?,
+        ))
+    }
 }
 
 /// `batch` with a call as it stands now, and the audit record of that.

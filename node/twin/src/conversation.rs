@@ -18,6 +18,7 @@ use crate::{
         slots::Slots,
     },
     ports::Adopted,
+    shortlist::{FOUND, SEARCH, shortlist},
     speech::Held,
     trace::{Trace, summary},
 };
@@ -46,10 +47,12 @@ impl Mind {
         context: &Told,
     ) -> Result<Outcome, Stop> {
         let gate = self.gate(playbook)?;
-        let mut offered = tools.to_vec();
+        let mut all = tools.to_vec();
         if trace.guest.is_none() {
-            offered.extend(self.inner.tools.for_models(&trace.twin.twin_id));
+            all.extend(self.inner.tools.for_models(&trace.twin.twin_id));
         }
+        let mut ranked = self.ranked(&trace.goal, &all).await;
+        let by_meaning = self.models().name(pagi_model::Use::Meaning).is_some();
         let slots = Slots::parse(&trace.goal);
         let settings = Playbook::from_document(playbook.state.settings()).unwrap_or_default();
         let room = SHOWN_PER_TOKEN * settings.context_engineering.max_context_tokens;
@@ -77,7 +80,9 @@ impl Mind {
                     .is_none_or(|facts| facts.returns_outside_text)
             });
             let turn = model
-                .turn(&messages, &offered, &mut |text| held.push(text))
+                .turn(&messages, &shortlist(&ranked, by_meaning), &mut |text| {
+                    held.push(text)
+                })
                 .await;
             let turn = match turn {
                 Ok(turn) => turn,
@@ -109,12 +114,15 @@ impl Mind {
             }
             messages.push(turn.message());
             for wanted in turn.calls {
-                let text = if wanted.arguments.trim().is_empty() {
-                    "{}"
-                } else {
-                    &wanted.arguments
-                };
-                let (result, template) = match serde_json::from_str::<Value>(text) {
+                if wanted.name == SEARCH {
+                    let found = self
+                        .search_tools(&wanted.arguments, &all, &mut ranked)
+                        .await;
+                    messages
+                        .push(json!({"role": "tool", "tool_call_id": wanted.id, "content": found}));
+                    continue;
+                }
+                let (result, template) = match parsed(&wanted.arguments) {
                     Ok(parameters) => {
                         let info = tools.iter().find(|tool| tool.name == wanted.name);
                         let template = info.and_then(|tool| abstracted(tool, &parameters, &slots));
@@ -124,14 +132,12 @@ impl Mind {
                             template,
                         )
                     }
-                    Err(error) => (
-                        Err(CallFailure {
-                            kind: "invalid_parameters".into(),
-                            message: format!("the parameters are not JSON: {error}"),
-                        }),
-                        None,
-                    ),
+                    Err(failure) => (Err(failure), None),
                 };
+                // It may have been offered without its parameters.
+                if result.is_err() {
+                    ranked.sort_by_key(|tool| tool.name != wanted.name);
+                }
                 let shown = match &result {
                     Ok(value) => shorten(&value.to_string(), MAX_SHOWN),
                     Err(failure) => json!({"error": failure.message}).to_string(),
@@ -145,22 +151,62 @@ impl Mind {
                 templates.push(template);
             }
         }
-        let found: Vec<String> = calls
-            .iter()
-            .filter_map(|call| call.result.as_ref().ok().and_then(words))
-            .collect();
-        let judged = Judged {
-            reached: false,
-            output: format!(
-                "The model `{}` called tools for {} turns without coming to an answer. What the \
-                 tools returned:\n{}",
-                model.name(),
-                model.max_turns,
-                found.join("\n")
-            ),
-            contributed: Vec::new(),
-        };
+        let judged = out_of_turns(model, &calls);
         Ok(model_outcome(model, calls, templates, judged))
+    }
+
+    /// Answers a model's search, and moves what it finds to the front of `ranked`, so that the next turn offers it.
+    async fn search_tools<'a>(
+        &self,
+        arguments: &str,
+        all: &'a [ToolInfo],
+        ranked: &mut Vec<&'a ToolInfo>,
+    ) -> String {
+        let query = parsed(arguments).unwrap_or_default();
+        let mut found = self
+            .ranked(query["query"].as_str().unwrap_or(arguments), all)
+            .await;
+        found.truncate(3 * FOUND);
+        ranked.sort_by_key(|tool| {
+            found
+                .iter()
+                .position(|one| one.name == tool.name)
+                .unwrap_or(usize::MAX)
+        });
+        let names: Vec<&str> = found.iter().map(|tool| tool.name.as_str()).collect();
+        let best = found.first().map(|tool| json!({"name": tool.name, "description": tool.description, "parameters": tool.parameters}));
+        shorten(
+            &json!({"offered_now": names, "best": best}).to_string(),
+            MAX_SHOWN,
+        )
+    }
+}
+
+/// The arguments that a model wrote.
+fn parsed(arguments: &str) -> Result<Value, CallFailure> {
+    if arguments.trim().is_empty() {
+        return Ok(json!({}));
+    }
+    serde_json::from_str(arguments).map_err(|error| CallFailure {
+        kind: "invalid_parameters".into(),
+        message: format!("the parameters are not JSON: {error}"),
+    })
+}
+
+fn out_of_turns(model: &ChatModel, calls: &[Call]) -> Judged {
+    let found: Vec<String> = calls
+        .iter()
+        .filter_map(|call| call.result.as_ref().ok().and_then(words))
+        .collect();
+    Judged {
+        reached: false,
+        output: format!(
+            "The model `{}` called tools for {} turns without coming to an answer. What the tools returned:\n{}",
+            model.name(),
+            model.max_turns,
+            found.join("\n")
+        ),
+        contributed: Vec::new(),
     }
 }
 

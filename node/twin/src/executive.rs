@@ -15,7 +15,6 @@ use pagi_messages::{Did, Verified};
 use pagi_model::Use;
 use pagi_playbook::Artifact;
 use pagi_policy::{Refusal, Subject, Verdict};
-use serde_json::Value;
 use uuid::Uuid;
 
 use crate::{
@@ -30,7 +29,7 @@ use crate::{
     mind::{Mind, known_cases},
     planner::{
         self, By, Drafted, Knowledge, ToolInfo,
-        answer::{Call, CallFailure, Judged, judge},
+        answer::{Call, Judged, judge},
         filling::with_own_did,
         parts::{self, Part, parts},
     },
@@ -113,7 +112,7 @@ impl Mind {
         self.going(&twin)?;
         check_goal(&request.goal)?;
         let playbook = self.inner.collective.playbook();
-        let mut trace = Trace::start(self, twin, request.goal, guest, &playbook, progress).await?;
+        let mut trace = Trace::start(self, twin, request, guest, &playbook, progress).await?;
 
         let goal = trace.goal.clone();
         if let Some(refusal) = self.judge(&mut trace, &playbook, Subject::Goal(&goal))? {
@@ -234,6 +233,11 @@ impl Mind {
         playbook: &Adopted,
         tools: &[ToolInfo],
     ) -> Result<Outcome, Stop> {
+        if let Some(conditional) = planner::Conditional::parse(&trace.goal, tools) {
+            return self
+                .run_conditional(trace, playbook, tools, conditional)
+                .await;
+        }
         let mut parts = parts(&trace.goal);
         // "I had 12 eggs, 5 broke. How many are left?" is one thing, for whoever understands it.
         let tells = |part: &Part| part.undone.is_none() && planner::only_tells(&part.goal);
@@ -278,7 +282,7 @@ impl Mind {
         Ok(all)
     }
 
-    async fn run_part(
+    pub(crate) async fn run_part(
         &self,
         trace: &mut Trace,
         playbook: &Adopted,
@@ -328,16 +332,11 @@ impl Mind {
         trace.planned(&drafted.plan, start).await?;
         if drafted.by == By::MeaningHeld
             && let Some(step) = drafted.plan.steps.first()
-            && self.tool_rule(trace, &step.tool, &step.parameters)? == Some(true)
         {
+            if let Some(held) = self.hold_guess(trace, step).await? {
+                return Ok(Outcome::planned(held));
+            }
             drafted.by = By::Meaning;
-        }
-        if drafted.by == By::MeaningHeld
-            && let Some(step) = drafted.plan.steps.first()
-        {
-            return Ok(Outcome::planned(
-                self.held(trace, goal, step.clone()).await?,
-            ));
         }
         if drafted.plan.steps.is_empty() && parts::is_not_to_be_kept(goal) {
             return Ok(Outcome::planned(Judged {
@@ -480,49 +479,6 @@ impl Mind {
         // Others were told other things: to look there is no way for them.
         outcome.whole = recalled.is_none();
         Ok(outcome)
-    }
-
-    /// Judges, calls and audits one tool call.
-    pub(crate) async fn call_tool(
-        &self,
-        trace: &mut Trace,
-        playbook: &Adopted,
-        tool: &str,
-        parameters: Value,
-    ) -> Result<Result<Value, CallFailure>, Stop> {
-        let start = Instant::now();
-        let gate = self.gate(playbook)?;
-        if let Verdict::Refused(refusal) = self.judge_parameters(&gate, tool, &parameters) {
-            let failure = CallFailure {
-                kind: "refused".into(),
-                message: refusal.explanation.clone(),
-            };
-            trace
-                .tool_called(tool, parameters, &Err(failure), start)
-                .await?;
-            return Err(Stop::Refused(Box::new(refusal)));
-        }
-        // An order to stop holds for what is under way as well.
-        let result = if let Some(stop) = self.stopped(Some(&trace.twin.did)) {
-            Err(CallFailure {
-                kind: "denied".into(),
-                message: stop.to_string(),
-            })
-        } else if let Some(failure) = self.unpermitted(trace, tool, &parameters).await? {
-            Err(failure)
-        } else if trace.may_call(tool) {
-            self.inner
-                .tools
-                .call(&trace.twin.twin_id, tool, parameters.clone())
-                .await
-        } else {
-            Err(CallFailure {
-                kind: "denied".into(),
-                message: format!("`{tool}` is not open to goals of other nodes"),
-            })
-        };
-        trace.tool_called(tool, parameters, &result, start).await?;
-        Ok(result)
     }
 
     async fn publish(

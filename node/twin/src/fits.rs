@@ -84,14 +84,9 @@ impl Mind {
             .collect())
     }
 
-    /// Learns what requests for each of `tools` have in common, and what the tools' descriptions mean.
-    async fn learned(
-        &self,
-        model: String,
-        tools: &[ToolInfo],
-    ) -> Result<(Arc<Kinds>, Vec<Vector>), TwinError> {
-        let mut guard = self.inner.requests.lock().await;
-        let mut known = match guard.take().filter(|known| known.model == model) {
+    /// What `model` has read: `cached`, or from disk.
+    fn known(&self, cached: Option<Known>, model: String) -> Result<Known, TwinError> {
+        Ok(match cached.filter(|known| known.model == model) {
             Some(known) => known,
             None => {
                 let path = self.models().files().at(&model).join("requests");
@@ -105,7 +100,53 @@ impl Mind {
                     kinds: None,
                 }
             }
+        })
+    }
+
+    /// `tools`, the best for `goal` first: by words, and by meaning where a model for that is installed.
+    pub(crate) async fn ranked<'a>(&self, goal: &str, tools: &'a [ToolInfo]) -> Vec<&'a ToolInfo> {
+        let likeness = self
+            .likeness(goal, tools)
+            .await
+            .inspect_err(|error| tracing::warn!(%error, "tools are chosen by their words alone"));
+        crate::shortlist::rank(goal, tools, &likeness.unwrap_or_default())
+    }
+
+    async fn likeness(&self, goal: &str, tools: &[ToolInfo]) -> Result<Vec<f32>, TwinError> {
+        let Some(model) = self.models().name(Use::Meaning) else {
+            return Ok(Vec::new());
         };
+        let mut guard = self.inner.requests.lock().await;
+        let known = self.known(guard.take(), model)?;
+        let abouts = self
+            .meanings(
+                guard.insert(known),
+                &tools.iter().map(about).collect::<Vec<_>>(),
+            )
+            .await?;
+        drop(guard);
+        let wanted = self
+            .models()
+            .meaning(vec![goal.to_owned(), crate::shortlist::plain(goal)])
+            .await?;
+        let closest = |about: &Vector| {
+            wanted
+                .iter()
+                .flatten()
+                .map(|part| about.likeness(part))
+                .fold(-1.0, f32::max)
+        };
+        Ok(abouts.iter().map(closest).collect())
+    }
+
+    /// Learns what requests for each of `tools` have in common, and what the tools' descriptions mean.
+    async fn learned(
+        &self,
+        model: String,
+        tools: &[ToolInfo],
+    ) -> Result<(Arc<Kinds>, Vec<Vector>), TwinError> {
+        let mut guard = self.inner.requests.lock().await;
+        let mut known = self.known(guard.take(), model)?;
         let abouts: Vec<String> = tools.iter().map(about).collect();
         let abouts_mean = self.meanings(&mut known, &abouts).await?;
         let requests = tools.iter().flat_map(|tool| &tool.examples);

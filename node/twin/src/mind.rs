@@ -78,6 +78,8 @@ pub(crate) struct Inner {
     pub(crate) outbox: tokio::sync::Notify,
     /// Held while a call is asked about or answered.
     pub(crate) approving: tokio::sync::Mutex<()>,
+    /// Notified when a call that waited is settled.
+    pub(crate) settled: tokio::sync::Notify,
     /// Answers to questions of MCP servers, by approval id.
     pub(crate) answers: tokio::sync::broadcast::Sender<(u64, Option<Value>)>,
     /// The notes of the twins, as far as they were searched by meaning.
@@ -118,6 +120,7 @@ impl Mind {
             orders,
             outbox: tokio::sync::Notify::new(),
             notes: AllNotes::default(),
+            settled: tokio::sync::Notify::new(),
             answers: tokio::sync::broadcast::Sender::new(16),
             approving: tokio::sync::Mutex::default(),
             requests: Requests::default(),

@@ -34,6 +34,14 @@ pub trait Tools: Send + Sync {
         parameters: Value,
     ) -> Result<Value, CallFailure>;
 
+    /// Checks the grant and the schema without calling.
+    ///
+    /// # Errors
+    /// As [`Tools::call`].
+    fn check(&self, _twin_id: &str, _name: &str, _parameters: &Value) -> Result<(), CallFailure> {
+        Ok(())
+    }
+
     /// Whether a call of this tool sends its parameters off the node.
     fn leaves_node(&self, name: &str) -> bool;
 

@@ -1,11 +1,11 @@
 //! The user's standing answers, and the decision whether a call needs a new one.
 
-use pagi_api::approvals::{Origin, ToolRule};
+use pagi_api::approvals::{Approval, ToolRule};
 use pagi_store::Batch;
 use serde_json::{Value, json};
 use wildmatch::WildMatch;
 
-use crate::{Mind, Mode, TwinError, fits::number, ports::Risk, trace::Trace};
+use crate::{Mind, Mode, TwinError, fits::number, ports::Risk};
 
 /// The documents that hold the rules, by their ids.
 const RULES: &str = "tool_rules/";
@@ -100,30 +100,14 @@ impl Mind {
     }
 
     /// What the rules say of a call. One that denies wins.
-    pub(crate) fn tool_rule(
-        &self,
-        trace: &Trace,
-        tool: &str,
-        parameters: &Value,
-    ) -> Result<Option<bool>, TwinError> {
-        let Some(facts) = self.inner.tools.facts(tool, parameters) else {
-            return Ok(None);
-        };
-        let origin = if trace.guest.is_some() {
-            Origin::Peer
-        } else {
-            Origin::User
-        };
+    pub(crate) fn tool_rule(&self, call: &Approval) -> Result<Option<bool>, TwinError> {
         let matches = |rule: &ToolRule| {
-            WildMatch::new(&rule.tool).matches(&facts.tool)
-                && rule
-                    .twin_id
-                    .as_ref()
-                    .is_none_or(|id| *id == trace.twin.twin_id)
-                && rule.origin.is_none_or(|only| only == origin)
-                && (rule.fingerprint.is_none() || rule.fingerprint == facts.effect.fingerprint)
-                && (!rule.allowed || rule.after_outside_text || !trace.read_outside_text)
-                && arguments_match(rule, parameters)
+            WildMatch::new(&rule.tool).matches(&call.tool)
+                && rule.twin_id.as_ref().is_none_or(|id| *id == call.twin_id)
+                && rule.origin.is_none_or(|only| only == call.origin)
+                && (rule.fingerprint.is_none() || rule.fingerprint == call.effect.fingerprint)
+                && (!rule.allowed || rule.after_outside_text || !call.after_outside_text)
+                && arguments_match(rule, &call.parameters)
         };
         Ok(self
             .rules()?

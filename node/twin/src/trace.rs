@@ -3,10 +3,10 @@
 use std::time::Instant;
 
 use pagi_api::{
-    approvals::Approval,
+    approvals::{Approval, Origin},
     goal::{
-        BuildContext, GoalStatus, Interaction, Plan, Progress, ProgressSink, Step, StepKind,
-        StepStatus,
+        BuildContext, GoalRequest, GoalStatus, Interaction, Plan, Progress, ProgressSink, Step,
+        StepKind, StepStatus,
     },
     now_text,
 };
@@ -35,12 +35,32 @@ use crate::{
 /// What stands in the log for a goal that asks not to be kept.
 const NOT_KEPT: &str = "(not kept, as it asks)";
 
+/// A call's status, its verdict for the audit log, a line for a person, and its output.
+fn outcome_of(result: &Result<Value, CallFailure>) -> (StepStatus, &'static str, String, Value) {
+    match result {
+        Ok(value) => (StepStatus::Ok, "ok", summary(value), value.clone()),
+        Err(failure) => {
+            let output = json!({"kind": failure.kind, "error": failure.message});
+            let refused = ["refused", "denied"].contains(&failure.kind.as_str());
+            let (status, verdict) = if refused {
+                (StepStatus::Refused, "refused")
+            } else {
+                (StepStatus::Failed, "failed")
+            };
+            (status, verdict, failure.message.clone(), output)
+        }
+    }
+}
+
 pub(crate) struct Trace {
     mind: Mind,
     pub(crate) twin: TwinRecord,
     pub(crate) goal: String,
     /// For whom it runs, if not for the node's user.
     pub(crate) guest: Option<Guest>,
+    pub(crate) origin: Origin,
+    /// The watcher answers approvals.
+    pub(crate) attended: bool,
     pub(crate) progress: Option<ProgressSink>,
     pub(crate) engine: String,
     pub(crate) fallback: Option<String>,
@@ -66,11 +86,16 @@ impl Trace {
     pub(crate) async fn start(
         mind: &Mind,
         twin: TwinRecord,
-        goal: String,
+        request: GoalRequest,
         guest: Option<Guest>,
         playbook: &Adopted,
         progress: Option<ProgressSink>,
     ) -> Result<Self, TwinError> {
+        let GoalRequest {
+            goal,
+            origin,
+            attended,
+        } = request;
         let unkept = is_not_to_be_kept(&goal);
         let shown = if unkept { NOT_KEPT } else { &goal };
         let about = |event: Event| Batch::new().event(event.about_twin(&twin.twin_id));
@@ -93,6 +118,12 @@ impl Trace {
         mind.store().write(batch).await?;
         Ok(Self {
             mind: mind.clone(),
+            origin: if guest.is_some() {
+                Origin::Peer
+            } else {
+                origin
+            },
+            attended,
             twin,
             goal,
             guest,
@@ -276,21 +307,7 @@ impl Trace {
         result: &Result<Value, CallFailure>,
         start: Instant,
     ) -> Result<(), TwinError> {
-        self.made
-            .push((self.go, tool.to_owned(), parameters.clone(), result.clone()));
-        let (status, verdict, detail, output) = match result {
-            Ok(value) => (StepStatus::Ok, "ok", summary(value), value.clone()),
-            Err(failure) => {
-                let output = json!({"kind": failure.kind, "error": failure.message});
-                let refused = ["refused", "denied"].contains(&failure.kind.as_str());
-                let (status, verdict) = if refused {
-                    (StepStatus::Refused, "refused")
-                } else {
-                    (StepStatus::Failed, "failed")
-                };
-                (status, verdict, failure.message.clone(), output)
-            }
-        };
+        let (_, verdict, _, output) = outcome_of(result);
         let twin_id = &self.twin.twin_id;
         let event = event_now(
             EventType::ToolExecuted,
@@ -312,6 +329,21 @@ impl Trace {
             .store()
             .write(Batch::new().event(event).audit(audit))
             .await?;
+        self.tool_step(tool, parameters, result, start);
+        Ok(())
+    }
+
+    /// Shows a call as a step, without logging it.
+    pub(crate) fn tool_step(
+        &mut self,
+        tool: &str,
+        parameters: Value,
+        result: &Result<Value, CallFailure>,
+        start: Instant,
+    ) {
+        self.made
+            .push((self.go, tool.to_owned(), parameters.clone(), result.clone()));
+        let (status, _, detail, output) = outcome_of(result);
         self.full_step(
             StepKind::Tool,
             tool,
@@ -321,7 +353,20 @@ impl Trace {
             output,
             start,
         );
-        Ok(())
+    }
+
+    /// What `tool` has returned in this goal.
+    pub(crate) fn results_of(&self, tool: &str) -> impl Iterator<Item = &Value> {
+        self.made
+            .iter()
+            .filter(move |(_, made, ..)| made == tool)
+            .filter_map(|(.., result)| result.as_ref().ok())
+    }
+
+    pub(crate) fn has_called(&self, tool: &str, parameters: &Value) -> bool {
+        self.made
+            .iter()
+            .any(|(_, made, with, _)| made == tool && with == parameters)
     }
 
     pub(crate) async fn model_asked(&self, model: &str) -> Result<(), TwinError> {

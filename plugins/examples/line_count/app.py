@@ -1,8 +1,4 @@
-"""A component in Python. Build it in this folder, then install the folder:
-
-    pip install componentize-py==0.25.1
-    componentize-py -d ../../wit -w plugin componentize app -o plugin.wasm
-"""
+"""A component in Python. Run `./build.sh`, then `pagi plugin install . --read DIR`."""
 import json
 
 import wit_world

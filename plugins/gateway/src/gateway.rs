@@ -382,11 +382,8 @@ impl Gateway {
         Ok(view(spec, Some(grant.is_allowed())))
     }
 
-    /// Calls a tool: grant, egress, schema, then the tool itself.
-    ///
-    /// # Errors
-    /// [`ToolError`].
-    pub async fn execute(
+    /// Checks grant and egress rules, and returns the parameters as the tool takes them.
+    fn admit(
         &self,
         name: &str,
         twin_id: Option<&str>,
@@ -410,10 +407,7 @@ impl Gateway {
                 }
             })?;
         }
-        let caller = Caller {
-            twin_id: twin_id.map(str::to_owned),
-        };
-        let parameters = match parameters {
+        Ok(match parameters {
             Value::Null => json!({}),
             // The prototype wrapped what it pushed.
             Value::Object(mut wrapped)
@@ -422,8 +416,42 @@ impl Gateway {
                 wrapped.remove("artifact").unwrap_or_default()
             }
             other => other,
+        })
+    }
+
+    /// Checks a call without making it.
+    ///
+    /// # Errors
+    /// The [`ToolError`] that would keep it from starting.
+    pub fn check(
+        &self,
+        name: &str,
+        twin_id: Option<&str>,
+        parameters: &Value,
+    ) -> Result<(), ToolError> {
+        self.host.check_parameters(
+            real_name(name),
+            &self.admit(name, twin_id, parameters.clone())?,
+        )
+    }
+
+    /// Calls a tool: grant, egress, schema, then the tool itself.
+    ///
+    /// # Errors
+    /// [`ToolError`].
+    pub async fn execute(
+        &self,
+        name: &str,
+        twin_id: Option<&str>,
+        parameters: Value,
+    ) -> Result<Value, ToolError> {
+        let parameters = self.admit(name, twin_id, parameters)?;
+        let caller = Caller {
+            twin_id: twin_id.map(str::to_owned),
         };
-        self.host.execute_granted(name, &caller, parameters).await
+        self.host
+            .execute_granted(real_name(name), &caller, parameters)
+            .await
     }
 
     /// The tools that a twin may call; those of the node's user for an empty id.

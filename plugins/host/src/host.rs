@@ -233,6 +233,14 @@ impl ToolHost {
         result
     }
 
+    /// Checks parameters against a tool's schema.
+    ///
+    /// # Errors
+    /// [`ToolError::Unknown`], [`ToolError::InvalidParameters`].
+    pub fn check_parameters(&self, name: &str, parameters: &Value) -> Result<(), ToolError> {
+        self.entry(name)?.schema.check(name, parameters)
+    }
+
     /// Why the last call did not reach this tool, if it did not.
     #[must_use]
     pub fn unreachable(&self, name: &str) -> Option<String> {

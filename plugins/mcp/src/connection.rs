@@ -18,6 +18,7 @@ use tokio::{
     sync::{Mutex, Notify, Semaphore, watch},
     time::{sleep, timeout},
 };
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::{Host, McpFault, Server, http, process::Process};
 
@@ -30,6 +31,14 @@ const MAX_INPUT_ROUNDS: usize = 10;
 /// So many questions of one server can wait for the user.
 const MAX_QUESTIONS: usize = 2;
 const MAX_QUESTION_BYTES: usize = 32 * 1024;
+const RESUBSCRIBE_PAUSE: Duration = Duration::from_secs(30);
+/// What Python says when a server uses something that `mcp` 2 has removed.
+const WRITTEN_FOR_MCP_1: [&str; 4] = [
+    "No module named 'mcp.",
+    "' from 'mcp'",
+    "' from 'mcp.",
+    "'Server' object has no attribute",
+];
 
 /// Takes what a server sends unasked.
 pub(crate) struct Listener {
@@ -119,6 +128,7 @@ pub(crate) struct Connection {
     /// How long a request may go without answer or progress.
     silence: Duration,
     process: Mutex<Option<Process>>,
+    _subscription: AbortOnDropHandle<Option<()>>,
 }
 
 impl Connection {
@@ -144,18 +154,33 @@ impl Connection {
             )))
         }) {
             Ok(service) => Ok(Self {
+                _subscription: AbortOnDropHandle::new(tokio::spawn(subscribe(
+                    service.peer().clone(),
+                    service.service().clone(),
+                ))),
                 service,
                 stderr,
                 silence: Duration::from_secs(launch.timeout_s.unwrap_or(DEFAULT_SILENCE_S)),
                 process: Mutex::new(process),
             }),
-            Err(McpFault::Broken(reason)) => Err(McpFault::Broken(stderr.explain(reason, 0).await)),
+            Err(McpFault::Broken(reason)) => {
+                Err(McpFault::Broken(with_hint(stderr.explain(reason, 0).await)))
+            }
             Err(other) => Err(other),
         }
     }
 
     pub(crate) fn is_open(&self) -> bool {
         !self.service.is_closed() && !self.service.is_transport_closed()
+    }
+
+    /// Whether a tool failed because it sent a question, which revision 2026-07-28 does not allow.
+    pub(crate) fn could_not_ask(&self, failure: &str) -> bool {
+        failure.contains("elicitation/create")
+            && self
+                .service
+                .peer_info()
+                .is_some_and(|info| !info.protocol_version.has_initialize())
     }
 
     pub(crate) async fn close(&self) {
@@ -260,7 +285,40 @@ impl Drop for CancelOnDrop {
     }
 }
 
-/// Tries `initialize` first: every older server needs it, and tools that ask the user often fail without it.
+/// Adds the remedy to the reason of a failed start, if it is a well-known one.
+fn with_hint(reason: String) -> String {
+    if WRITTEN_FOR_MCP_1.iter().any(|sign| reason.contains(sign)) {
+        format!(
+            "it seems to be written for version 1 of the Python package `mcp`, so install it with `mcp<2`: {reason}"
+        )
+    } else if reason.contains("HTTP 421") {
+        format!("it takes only localhost, or the host names it was set up with: {reason}")
+    } else {
+        reason
+    }
+}
+
+/// Passes on changes of the tool list, which revision 2026-07-28 sends only to subscribers.
+async fn subscribe(peer: Peer<RoleClient>, listener: Arc<Listener>) -> Option<()> {
+    let info = peer.peer_info()?;
+    if info.protocol_version.has_initialize() || !info.capabilities.tools.as_ref()?.list_changed? {
+        return None;
+    }
+    let mut filter = SubscriptionFilter::default();
+    filter.tools_list_changed = Some(true);
+    loop {
+        if let Ok(mut changes) = peer.listen(filter.clone()).await {
+            while let Ok(Some(_)) = changes.next().await {
+                listener.tools_changed.notify_one();
+            }
+        }
+        sleep(RESUBSCRIBE_PAUSE).await;
+        // The list may have changed while nobody listened.
+        listener.tools_changed.notify_one();
+    }
+}
+
+/// Tries both handshakes, in the order of [`Server::prefers_initialize`].
 async fn handshake(server: &Server, process: Option<&Process>) -> Result<Service, McpFault> {
     let listener = Arc::new(Listener {
         name: server.name().to_owned(),
@@ -270,12 +328,15 @@ async fn handshake(server: &Server, process: Option<&Process>) -> Result<Service
         tools_changed: Notify::new(),
     });
     let url = server.launch().url.as_deref().unwrap_or_default();
-    let modes = [
+    let mut modes = [
         ClientLifecycleMode::Initialize,
         ClientLifecycleMode::Discover {
             preferred_versions: vec![ProtocolVersion::V_2026_07_28],
         },
     ];
+    if !server.prefers_initialize() {
+        modes.reverse();
+    }
     let mut reason = String::new();
     for mode in modes {
         let tried = match process {

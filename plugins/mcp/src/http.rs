@@ -19,7 +19,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{Host, McpFault, Server, connection::MAX_MESSAGE_BYTES};
+use crate::{Host, McpFault, Server, session::SessionClient};
 
 const CALLBACK_PATH: &str = "/callback";
 const MAX_REQUEST_BYTES: u64 = 16 * 1024;
@@ -31,6 +31,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 struct Saved {
     url: String,
     client_secret: Option<String>,
+    /// The `WWW-Authenticate` header that led to it, the only place where some servers name their metadata.
+    challenge: Option<String>,
     credentials: StoredCredentials,
 }
 
@@ -39,6 +41,7 @@ struct Vault {
     server: String,
     url: String,
     client_secret: Option<String>,
+    challenge: Option<String>,
 }
 
 impl Vault {
@@ -48,6 +51,7 @@ impl Vault {
             server: server.name().to_owned(),
             url: url.to_owned(),
             client_secret: None,
+            challenge: None,
         }
     }
 
@@ -73,6 +77,7 @@ impl CredentialStore for Vault {
         self.write(Some(Saved {
             url: self.url.clone(),
             client_secret: self.client_secret.clone(),
+            challenge: self.challenge.clone(),
             credentials,
         }))
         .await
@@ -92,11 +97,9 @@ impl From<AuthError> for McpFault {
 pub(crate) async fn transport(
     server: &Server,
     url: &str,
-) -> Result<StreamableHttpClientTransport<AuthClient<reqwest::Client>>, McpFault> {
-    let client = server.host.http(url)?;
-    let mut config = StreamableHttpClientTransportConfig::with_uri(url)
-        .max_sse_event_size(MAX_MESSAGE_BYTES)
-        .max_json_response_size(MAX_MESSAGE_BYTES);
+) -> Result<StreamableHttpClientTransport<AuthClient<SessionClient>>, McpFault> {
+    let client = SessionClient(server.host.http(url)?);
+    let mut config = StreamableHttpClientTransportConfig::with_uri(url);
     for (name, value) in &server.launch().headers {
         config.custom_headers.insert(
             name.parse().map_err(McpFault::broken)?,
@@ -107,6 +110,11 @@ pub(crate) async fn transport(
     let mut vault = Vault::of(server, url);
     if let Some(saved) = vault.saved() {
         vault.client_secret.clone_from(&saved.client_secret);
+        let found = manager
+            .resolve_metadata_from_challenge(saved.challenge.as_deref())
+            .await?;
+        manager.set_metadata(found.metadata);
+        vault.challenge = saved.challenge;
         manager.set_credential_store(vault);
         if manager.initialize_from_store().await?
             && let Some(secret) = saved.client_secret
@@ -167,6 +175,7 @@ impl Login {
                 (Some(client.client_id), client.client_secret);
         }
         vault.client_secret.clone_from(&request.client_secret);
+        vault.challenge = challenge.map(str::to_owned);
         manager.set_credential_store(vault);
         let session = AuthorizationSession::new(manager, request)
             .await

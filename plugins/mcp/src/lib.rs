@@ -8,6 +8,7 @@ mod connection;
 mod http;
 mod process;
 mod server;
+mod session;
 mod tool;
 
 use std::{path::PathBuf, sync::Arc};

@@ -37,6 +37,8 @@ struct State {
     /// Failures in a row.
     failures: u32,
     fault: Option<(Instant, McpFault)>,
+    /// One of its tools cannot ask the user at revision 2026-07-28.
+    needs_initialize: bool,
     login: Option<(String, AbortOnDropHandle<()>)>,
 }
 
@@ -77,6 +79,14 @@ impl Server {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether `initialize` is tried before `server/discover`.
+    ///
+    /// A process keeps the revision of its first request, and older ones can die of `server/discover`. Over HTTP
+    /// the newest revision goes first, since its servers require `_meta` in every request.
+    pub(crate) fn prefers_initialize(&self) -> bool {
+        self.launch.url.is_none() || self.state().needs_initialize
     }
 
     /// What it can change or reach, for a person to read.
@@ -209,6 +219,16 @@ impl Server {
                 let mut state = self.state();
                 (state.failures, state.fault) = (0, None);
                 return Ok(value);
+            }
+            Err(McpFault::Call(ToolError::Failed { message }))
+                if !self.prefers_initialize() && connection.could_not_ask(&message) =>
+            {
+                // The tool may have acted before it asked, so the call is not repeated.
+                let mut state = self.state();
+                (state.needs_initialize, state.connection) = (true, None);
+                return Err(ToolError::failed(
+                    "the tool needs an older revision of MCP to ask you something; the next call uses it, so try again",
+                ).into());
             }
             Err(McpFault::Call(ToolError::Failed { message })) => {
                 return Err(

@@ -55,6 +55,21 @@ pub struct Skill {
 /// A skill as one document: each file in base64, by its relative path.
 pub type Bundle = BTreeMap<String, String>;
 
+/// A skill that is only its `SKILL.md`.
+///
+/// # Errors
+/// [`SkillError::FrontMatter`].
+pub fn compose(name: &str, description: &str, body: &str) -> Result<Bundle, SkillError> {
+    let front = yaml_serde::to_string(&BTreeMap::from([
+        ("name", name),
+        ("description", description),
+    ]))?;
+    Ok(Bundle::from([(
+        SKILL_FILE.to_owned(),
+        STANDARD.encode(format!("---\n{front}---\n\n{body}\n")),
+    )]))
+}
+
 /// The folder of the skills that were installed into a node.
 #[must_use]
 pub fn installed_in(data_dir: &Path) -> PathBuf {

@@ -193,6 +193,7 @@ fn shown(progress: &Progress) -> Option<sse::Event> {
     match progress {
         Progress::Step(_) => Some(event("step", progress)),
         Progress::Text { .. } => Some(event("text", progress)),
+        Progress::Approval(_) => Some(event("approval", progress)),
         Progress::Done(_) => None,
     }
 }

@@ -135,6 +135,8 @@ pub(crate) fn build(api: Api, outer_guard: Guard) -> Router {
         .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
         .layer(from_fn_with_state(api.clone(), run_to_the_end))
+        // Outside that layer, because a closed connection is how an MCP client cancels.
+        .route("/mcp", crate::mcp::route(&api))
         .layer(from_fn_with_state(outer_guard.with_open_paths(open), guard))
         .layer(from_fn(shield))
         .with_state(api)

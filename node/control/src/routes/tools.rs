@@ -2,14 +2,15 @@
 
 use std::path::PathBuf;
 
-use axum::{Json, extract::State, http::StatusCode};
+use axum::{Json, extract::State, http::StatusCode, response::IntoResponse};
 use pagi_api::tools::{
-    AllowTool, ExecuteTool, InstallPlugin, Plugin, RegisterTool, SetFolder, Tool, ToolResult,
+    AllowTool, DURATION_HEADER, ExecuteTool, InstallPlugin, Plugin, RegisterTool, SetFolder,
+    TOOL_HEADER, Tool,
 };
 
 use serde_json::Value;
 
-use super::{Api, Route, beside};
+use super::{Api, Route};
 use crate::{
     extract::{JsonObject, MaybeObject, Segment},
     failure::Failure,
@@ -43,12 +44,12 @@ pub(super) fn routes() -> Vec<Route> {
         Route::post("/execute/{tool_name}", execute)
             .about(TAG, "Call a tool")
             .detail(
-                "As the node's user, or as the twin that is named. The fields of an answer that is an \
-                 object stand beside `result` as well, but for those of the same names.",
+                "As the node's user, or as the twin that is named. The body is the tool's own result; the headers \
+                 `Pagi-Tool` and `Pagi-Duration-Ms` say what ran and for how long.",
             )
             .takes::<ExecuteTool>(r#"{"parameters":{"expression":"6*7"}}"#)
             .or_nothing()
-            .gives::<ToolResult>(),
+            .gives::<Value>(),
         Route::get("/folders", folders)
             .about(TAG, "List the folders that are open to the file tools")
             .gives::<Vec<PathBuf>>(),
@@ -112,10 +113,13 @@ async fn execute(
     State(api): State<Api>,
     Segment(name): Segment,
     MaybeObject(request): MaybeObject<ExecuteTool>,
-) -> Result<Json<Value>, Failure> {
+) -> Result<impl IntoResponse, Failure> {
     let done = api.node.execute_tool(&name, request).await?;
-    let answer = done.result.clone();
-    Ok(Json(beside(&done, answer)?))
+    let headers = [
+        (TOOL_HEADER, done.tool.escape_default().to_string()),
+        (DURATION_HEADER, done.duration_ms.to_string()),
+    ];
+    Ok((headers, Json(done.result)))
 }
 
 async fn plugins(State(api): State<Api>) -> Result<Json<Vec<Plugin>>, Failure> {

@@ -10,8 +10,8 @@ use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use pagi_api::{
     ApiError, EventFilter, EventStream, LoggedEvent, Node, PublishEvent, PublishedEvent, Thing,
-    Violation, approvals::*, content::Content, goal::*, mcp::*, membership::*, messages::*,
-    swarm::*, tools::*, twins::*, work::*,
+    Violation, content::Content, goal::*, membership::*, messages::*, swarm::*, tools::*, twins::*,
+    work::*,
 };
 use pagi_messages::{Event, EventType, event::from_unix_ms};
 use serde::de::DeserializeOwned;
@@ -749,58 +749,5 @@ impl Node for FakeNode {
             what: Thing::Document,
             id: cid.into(),
         })
-    }
-}
-
-#[async_trait]
-impl ToolAccess for FakeNode {
-    async fn mcp_servers(&self) -> Result<Vec<McpServer>, ApiError> {
-        Ok(Vec::new())
-    }
-
-    async fn add_mcp_server(&self, request: AddMcpServer) -> Result<McpServer, ApiError> {
-        self.wrote("add_mcp_server");
-        Ok(shape(
-            json!({"name": request.name, "command": [request.launch.command], "tools": []}),
-        ))
-    }
-
-    async fn remove_mcp_server(&self, name: &str) -> Result<McpServer, ApiError> {
-        self.wrote("remove_mcp_server");
-        Ok(shape(
-            json!({"name": name, "command": ["npx"], "tools": []}),
-        ))
-    }
-
-    async fn approvals(&self) -> Result<Approvals, ApiError> {
-        Ok(Approvals::default())
-    }
-
-    async fn answer(&self, id: u64, _: AnswerApproval) -> Result<Approval, ApiError> {
-        self.wrote("answer");
-        Ok(shape(json!({
-            "id": id, "twin_id": "t1", "tool": "calculator", "parameters": {}, "goal": "g",
-            "asked_at": "", "expires_at": "", "state": "done",
-        })))
-    }
-
-    async fn add_rule(&self, rule: ToolRule) -> Result<ToolRule, ApiError> {
-        Ok(rule)
-    }
-
-    async fn forget_rules(&self, which: &str) -> Result<Vec<ToolRule>, ApiError> {
-        Ok(vec![shape(json!({"tool": which, "allowed": true}))])
-    }
-
-    async fn test_mcp_server(&self, name: &str) -> Result<McpServer, ApiError> {
-        Ok(shape(json!({"name": name})))
-    }
-
-    async fn folders(&self) -> Result<Vec<std::path::PathBuf>, ApiError> {
-        Ok(Vec::new())
-    }
-
-    async fn set_folder(&self, request: SetFolder) -> Result<Vec<std::path::PathBuf>, ApiError> {
-        Ok(vec![request.path])
     }
 }

@@ -30,6 +30,7 @@ const NAMED: usize = 4;
 const ANNOUNCED: usize = 1000;
 
 /// The node's content.
+#[derive(Clone)]
 pub struct ContentNode {
     swarm: Swarm,
     hive: Hive,

@@ -40,8 +40,15 @@ impl Deref for Gateway {
     }
 }
 
+fn failure(error: pagi_plugin_host::ToolError) -> CallFailure {
+    CallFailure {
+        kind: error.kind().into(),
+        message: error.to_string(),
+    }
+}
+
 fn needs_model(spec: &ToolSpec) -> bool {
-    spec.source == ToolSource::Skill
+    spec.source == ToolSource::Skill || super::swarm_tools::NAMES.contains(&spec.name.as_str())
 }
 
 #[async_trait]
@@ -79,10 +86,13 @@ impl Tools for Gateway {
     ) -> Result<Value, CallFailure> {
         self.execute(name, Some(twin_id), parameters)
             .await
-            .map_err(|error| CallFailure {
-                kind: error.kind().into(),
-                message: error.to_string(),
-            })
+            .map_err(failure)
+    }
+
+    fn check(&self, twin_id: &str, name: &str, parameters: &Value) -> Result<(), CallFailure> {
+        self.0
+            .check(name, Some(twin_id), parameters)
+            .map_err(failure)
     }
 
     fn leaves_node(&self, name: &str) -> bool {

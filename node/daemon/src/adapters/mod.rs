@@ -21,6 +21,7 @@ mod reach;
 mod reputation;
 mod request_slots;
 mod start;
+mod swarm_tools;
 mod trust;
 mod views;
 mod votes;

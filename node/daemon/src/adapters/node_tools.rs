@@ -14,7 +14,9 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::{announcements::Board, gateway::Gateway, trust, work::Market};
+use super::{
+    announcements::Board, content::ContentNode, gateway::Gateway, swarm_tools, trust, work::Market,
+};
 
 type Run = dyn Fn(Caller, Value) -> BoxFuture<'static, Result<Value, ToolError>> + Send + Sync;
 
@@ -64,6 +66,7 @@ pub fn register(
     hive: &Hive,
     market: &Market,
     board: &Arc<Board>,
+    files: &ContentNode,
     git: Option<&Bridge>,
 ) -> Result<(), ToolError> {
     let tools = [
@@ -76,7 +79,11 @@ pub fn register(
         hive_pull(hive.clone(), git.cloned()),
         hive_push(mind.clone(), hive.clone(), git.cloned()),
     ];
-    for tool in tools.into_iter().chain(trust::tools(mind, board)) {
+    for tool in tools
+        .into_iter()
+        .chain(trust::tools(mind, board))
+        .chain(swarm_tools::tools(market, files))
+    {
         gateway.host().register_native(Arc::new(tool))?;
     }
     Ok(())

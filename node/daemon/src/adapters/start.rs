@@ -76,11 +76,19 @@ impl Running {
             wake: Default::default(),
         });
         let (git, mirror) = base.git()?.unzip();
-        node_tools::register(&gateway, &mind, &hive, &market, &board, git.as_ref())
-            .map_err(|error| cannot("the native tools", &error, "report this as a bug"))?;
+        let files = content::ContentNode::new(swarm.clone(), hive.clone(), base.store.clone());
+        node_tools::register(
+            &gateway,
+            &mind,
+            &hive,
+            &market,
+            &board,
+            &files,
+            git.as_ref(),
+        )
+        .map_err(|error| cannot("the native tools", &error, "report this as a bug"))?;
         let plugins_seen = gateway.sight().await;
         gateway.discover().await;
-        let files = content::ContentNode::new(swarm.clone(), hive.clone(), base.store.clone());
         let mcp_servers =
             McpServers::open(&gateway, Box::new(ForServers(mind.clone(), files))).await;
         warn_of_settings(config, &gateway);

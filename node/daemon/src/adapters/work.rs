@@ -138,9 +138,7 @@ impl TaskBench {
             tools: self.section.tools.clone(),
         };
         let (sink, mut steps) = mpsc::channel(STEPS);
-        let request = GoalRequest {
-            goal: job.goal.clone(),
-        };
+        let request = GoalRequest::new(job.goal.clone());
         let goal = self.mind.serve(&twin.twin_id, request, guest, Some(sink));
         tokio::pin!(goal);
         let done = loop {

@@ -16,7 +16,7 @@ fn eager(request: &Value) -> Reply {
     }
 }
 
-async fn node(home: &Home, model: &ModelServer) -> Node {
+pub async fn node(home: &Home, model: &ModelServer) -> Node {
     let launch = home.launch();
     let launch = launch.env("PAGI_LLM_URL", &model.url);
     launch.env("PAGI_LLM_MODEL", "tester").start().await
@@ -101,5 +101,138 @@ async fn a_node_that_only_reads_changes_nothing_and_one_on_its_own_asks_nobody()
             called += 1;
         }
         assert_eq!(called, calls, "{mode}");
+    }
+}
+
+#[tokio::test]
+async fn an_alert_needs_a_true_condition_and_a_yes_with_the_planner_and_with_a_model() {
+    let model = ModelServer::start(|request| {
+        Reply::Stream(match tool_result(request) {
+            None => call("a", "send_alert", r#"{"message":"alert"}"#),
+            Some(_) => text("Well."),
+        })
+    })
+    .await;
+    for has_model in [false, true] {
+        let (home, mut alerts) = (Home::new(), ToolServer::start().await);
+        let node = if has_model {
+            node(&home, &model).await
+        } else {
+            home.start().await
+        };
+        let tool = json!({"name": "send_alert", "description": "Send an alert", "plugin_url": alerts.url,
+            "endpoint": "/greenhouse",
+            "parameters": {"type": "object", "required": ["message"], "properties": {"message": {"type": "string"}}}});
+        node.post("/register_tool", json!({"tool": tool})).await;
+        let twin = node.twin().await;
+        for goal in [
+            "Monitor memory usage and send alert if > 99%",
+            "Never send an alert",
+            "What does send_alert do?",
+            "Send alert in an hour",
+            "Send an alert tomorrow",
+            "Send alert at 5pm",
+            "Send alert every Monday",
+            "Send an alert if memory usage is not above 0%",
+            "If the fridge is above 0%, send an alert",
+        ] {
+            let asked = node.ask(&twin, goal).await;
+            assert!(alerts.called.try_recv().is_err(), "{asked}");
+            assert!(has_model || asked["approvals"].is_null(), "{asked}");
+        }
+        for goal in [
+            "Monitor memory usage and send alert if > 0%",
+            "If memory usage is above 0%, send an alert",
+        ] {
+            let asked = node.ask(&twin, goal).await;
+            assert!(
+                alerts.called.try_recv().is_err() && asked["approvals"].is_array(),
+                "{asked}"
+            );
+            home.json(&["approve", &asked["approvals"][0]["id"].to_string()])
+                .await;
+            assert!(alerts.called.try_recv().is_ok() && alerts.called.try_recv().is_err());
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_attended_goal_goes_on_with_the_result_of_the_approved_call() {
+    let (home, model, garden) = (
+        Home::new(),
+        ModelServer::start(eager).await,
+        ToolServer::start().await,
+    );
+    let node = node(&home, &model).await;
+    register(&node, &garden).await;
+    let path = format!("/interact/{}", node.twin().await);
+    let mut events = node
+        .http
+        .follow(
+            "POST",
+            &path,
+            r#"{"goal":"How are the roses?","attended":true}"#,
+        )
+        .await;
+    let done = loop {
+        let event = events.next().await.unwrap();
+        match event.name.as_str() {
+            "approval" => drop(node.post("/approvals/1", json!({"decision": "once"})).await),
+            "done" => break event.json(),
+            _ => {}
+        }
+    };
+    assert!(done["output"].as_str().unwrap().contains("21.5"), "{done}");
+    assert_eq!(garden.called.len(), 1);
+}
+
+#[tokio::test]
+async fn a_model_writes_to_a_sender_only_where_the_goal_orders_a_reply() {
+    let dids = std::sync::Arc::new(std::sync::OnceLock::<[Value; 2]>::new());
+    let known = dids.clone();
+    let model = ModelServer::start(move |request| {
+        let [own, sender] = known.get().unwrap();
+        let results = request["messages"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter(|message| message["role"] == "tool");
+        Reply::Stream(match results.count() {
+            0 => call("a", "didcomm_get_inbox", &json!({"did": own}).to_string()),
+            1 => call("b", "recall", r#"{"query":"boat"}"#),
+            2 => call(
+                "c",
+                "didcomm_send_message",
+                &json!({"to_did": sender, "body": "blue"}).to_string(),
+            ),
+            _ => text("Well."),
+        })
+    })
+    .await;
+    let home = Home::new();
+    let node = node(&home, &model).await;
+    let (own, sender) = (
+        node.post("/twins", json!({})).await,
+        node.post("/twins", json!({})).await,
+    );
+    dids.set([own["did"].clone(), sender["did"].clone()])
+        .unwrap();
+    node.tool(
+        "didcomm_send_message",
+        json!({"from_twin_id": sender["twin_id"], "to_did": own["did"], "body": "Which colour?"}),
+    )
+    .await;
+    for (goal, status) in [
+        ("Is there any mail for me?", "refused"),
+        ("Read my mail but don't answer her", "refused"),
+        ("Should I read my mail and answer her?", "refused"),
+        ("Is there any mail for me? Answer her.", "ok"),
+    ] {
+        let asked = node.ask(own["twin_id"].as_str().unwrap(), goal).await;
+        assert_eq!(
+            crate::node::tool_calls(&asked)[2]["status"],
+            status,
+            "{asked}"
+        );
     }
 }

@@ -247,7 +247,7 @@ impl Node {
     /// Calls a tool as the node's user; what it returned.
     pub async fn tool(&self, name: &str, parameters: Value) -> Value {
         let body = serde_json::json!({"parameters": parameters});
-        self.post(&format!("/execute/{name}"), body).await["result"].take()
+        self.post(&format!("/execute/{name}"), body).await
     }
 
     /// Makes a twin that remembers something, so that a goal has a place to look first.

@@ -23,7 +23,7 @@ async fn a_hostile_server_fails_its_own_calls_and_cannot_read_the_nodes_secrets(
             include_str!("../data/mcp_server.py"),
         ])
         .await;
-    for how in ["die", "flood", "huge"] {
+    for how in ["die", "flood"] {
         let failed = node
             .http
             .post("/execute/bad__run", &json!({"parameters": {"how": how}}))

@@ -215,6 +215,22 @@ impl ChatModel {
     }
 }
 
+/// Estimated tokens that a tool takes in a request. JSON has more of them than prose of its length; on real tools
+/// this is about a tenth above what SmolLM2's small vocabulary needs.
+pub(crate) fn offered_tokens(tool: &ToolInfo) -> usize {
+    let text = function(tool, &ToolNames::default()).to_string();
+    let words = text
+        .split(|c: char| !c.is_ascii_alphabetic())
+        .map(|word| word.len().div_ceil(8));
+    let thirds = text.chars().map(|c| match c {
+        'a'..='z' | 'A'..='Z' | ' ' => 0,
+        '{' | '}' | '[' | ']' => 1,
+        '"' | ':' | ',' => 2,
+        _ => 3,
+    });
+    words.sum::<usize>() + thirds.sum::<usize>().div_ceil(3)
+}
+
 fn function(tool: &ToolInfo, names: &ToolNames) -> Value {
     json!({"type": "function", "function": {
         "name": names.offered(&tool.name), "description": tool.description,

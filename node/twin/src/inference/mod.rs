@@ -17,6 +17,7 @@ mod written;
 use std::time::Duration;
 
 pub use assembly::{Broken, Turn, WantedCall};
+pub(crate) use chat::offered_tokens;
 pub use chat::{ChatModel, ModelError, chat_base};
 pub(crate) use opening::UNREACHED;
 use zeroize::Zeroizing;

@@ -208,7 +208,7 @@ impl Mind {
             node: to.clone(),
             tools: tools.map(|tool| tool.name).collect(),
         };
-        let done = self.serve(&twin.twin_id, GoalRequest { goal }, guest, None);
+        let done = self.serve(&twin.twin_id, GoalRequest::new(goal), guest, None);
         let (step, verdict) = match tokio::time::timeout(time, done).await {
             Ok(Ok(done)) if done.status == GoalStatus::Completed => {
                 let finding = Finding {

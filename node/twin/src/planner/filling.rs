@@ -69,7 +69,7 @@ fn sources(
     (chosen, lacks)
 }
 
-fn is_required(tool: &ToolInfo, name: &str) -> bool {
+pub(super) fn is_required(tool: &ToolInfo, name: &str) -> bool {
     let required = tool.parameters.get("required").and_then(Value::as_array);
     required.is_some_and(|names| names.iter().any(|one| one == name))
 }

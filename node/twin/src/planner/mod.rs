@@ -6,6 +6,7 @@
 
 pub mod answer;
 pub mod condition;
+mod conditional;
 pub mod coverage;
 mod draft;
 mod expression;
@@ -28,15 +29,17 @@ use self::{
     filling::{NoSource, choose, fill},
     ordered::{Says, says},
     parts::parts,
-    ranking::{kind, parameter_words, rank_for, takes},
+    ranking::{kind, rank_for, takes},
     slots::{Slots, without_literals},
 };
 use crate::lexical::{term_set, terms};
 
 pub use self::{
+    conditional::Conditional,
     draft::{By, Drafted, Example, Fits, Knowledge, KnownCase, ToolInfo},
     meant::best,
-    ranking::taught,
+    ordered::orders_reply,
+    ranking::{parameter_words, taught},
 };
 
 /// A case is followed from this similarity on.
@@ -160,7 +163,7 @@ pub fn orders_call(goal: &str, tool: &str) -> bool {
     let parts = parts(goal);
     parts
         .iter()
-        .any(|part| says(&part.goal, tool) == Says::Ordered)
+        .any(|part| part.undone.is_none() && says(&part.goal, tool) == Says::Ordered)
 }
 
 /// Whether a goal can be planned by its form or by a lesson alone, so that what it means need not be found out.
@@ -265,7 +268,7 @@ const CANNOT_FORGET: &str = "what a twin remembers cannot be taken back yet; `pa
     what is kept, and a goal that begins with \"Don't remember\" is not kept at all";
 const HOW_TO_KEEP: &str = "to have something kept, say \"remember that \u{2026}\"";
 const NO_KEEPING: &str = "`remember`, which keeps a text, may not be called for this goal";
-const ON_A_CONDITION: &str = "the planner does not act on a condition; a language model can. A text to \
+const ON_A_CONDITION: &str = "the planner acts neither later nor on a condition it cannot measure. A text to \
     send may stand in quotes";
 const NO_SUM: &str = "it is not sure what is to be calculated: say one whole sum in figures, such as \
     (2 + 3) * 4, with a point for decimals";

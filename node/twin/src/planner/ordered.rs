@@ -18,7 +18,7 @@ use crate::lexical::{split_identifier, terms};
 pub(super) enum Says {
     /// It orders it.
     Ordered,
-    /// It orders it for a case that may not be given.
+    /// It orders it for a case that may not be given, or for later.
     OnACondition,
     /// It is against it.
     Against,
@@ -45,16 +45,48 @@ static CONDITION: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
+/// A time other than now.
+static LATER: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        r"(?i)\b(?:tomorrow|tonight|later|hourly|daily|nightly|weekly|(?:in|after|next|every|each)\s+(?:[\w.]+\s+){0,3}\d*(?:sec(?:ond)?|min(?:ute)?|hour|hr|h|day|week|month|year|while|morning|evening)s?|(?:on|next|every|this)\s+(?:\w+day|morning|afternoon|evening|weekend)|at\s+(?:\d{1,2}(?:\s*[ap]m)?|noon|midnight))\b",
+    )
+});
+/// After this comes the text to send or to write.
+static CONTENT: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"(?i)\s(?:saying|that\s+(?:i|we|the|it|my|our|he|she|they))\b"));
+static REPLY: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        r"(?i)(?:^|[.?!;,]\s+|\s(?:and|then)\s+)(?:please\s+)?(?:answer|(?:reply|respond|write\s+back)\s+to)\s+(?:her|him|them)\b[^?]*$",
+    )
+});
+
+/// Whether `text` has a word against something, or names a later time.
+pub(super) fn is_hedged(text: &str) -> bool {
+    AGAINST.is_match(text) || LATER.is_match(text)
+}
+
+/// Whether `goal` orders, now and under no condition, a reply to a sender: "Read my mail and answer her".
+#[must_use]
+pub fn orders_reply(goal: &str) -> bool {
+    let bare = without_literals(goal);
+    REPLY.is_match(&bare) && !is_hedged(&bare) && !CONDITION.is_match(&bare)
+}
+
 /// How `goal` speaks of what the tool named `tool` does.
 pub(super) fn says(goal: &str, tool: &str) -> Says {
     let bare = without_literals(goal);
     // After a colon comes the text to send or to write.
     let order = bare.split(':').next().unwrap_or_default();
     let order = LEAD.replace(order, "");
+    // A server's name is no verb, and its tools often differ in one word only.
+    let (tool, enough) = match tool.split_once("__") {
+        Some((_, own)) if !goal.contains(tool) => (own, usize::MAX),
+        _ => (tool, 2),
+    };
     let name: BTreeSet<String> = terms(tool).into_iter().collect();
     let said: BTreeSet<String> = terms(&order).into_iter().collect();
     let shared = name.intersection(&said).count();
-    if shared < name.len().clamp(1, 2) {
+    if shared < name.len().clamp(1, enough) {
         return Says::NotOrdered;
     }
     let mut words = order.split_whitespace();
@@ -69,7 +101,12 @@ pub(super) fn says(goal: &str, tool: &str) -> Says {
         Says::Against
     } else if !begins || is_question(goal) {
         Says::NotOrdered
-    } else if CONDITION.is_match(&order) {
+    } else if CONDITION.is_match(&order)
+        || CONTENT
+            .split(&order)
+            .next()
+            .is_some_and(|head| LATER.is_match(head))
+    {
         Says::OnACondition
     } else {
         Says::Ordered

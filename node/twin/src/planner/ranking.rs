@@ -174,7 +174,9 @@ pub(super) fn takes(tool: &ToolInfo, word: &str) -> bool {
     properties.is_some_and(|properties| properties.keys().any(|name| name.contains(word)))
 }
 
-pub(super) fn parameter_words(schema: &Value) -> String {
+/// The names and descriptions of the parameters in a JSON Schema, as one text.
+#[must_use]
+pub fn parameter_words(schema: &Value) -> String {
     let Some(properties) = schema.get("properties").and_then(Value::as_object) else {
         return String::new();
     };

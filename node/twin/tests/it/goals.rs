@@ -15,7 +15,7 @@ const HEALTH: &str = "Check this machine's health and report anything above 80%"
 
 async fn goal(rig: &Rig, twin: &str, goal: &str) -> Interaction {
     rig.mind
-        .interact(twin, GoalRequest { goal: goal.into() }, None)
+        .interact(twin, GoalRequest::new(goal), None)
         .await
         .unwrap()
 }
@@ -236,9 +236,7 @@ async fn a_watcher_sees_each_step_and_the_end() {
     let rig = rig();
     let twin = rig.twin().await;
     let (sink, mut watched) = tokio::sync::mpsc::channel(64);
-    let request = GoalRequest {
-        goal: "What is 6 * 7?".into(),
-    };
+    let request = GoalRequest::new("What is 6 * 7?");
     let done = rig.mind.interact(&twin, request, Some(sink)).await.unwrap();
     assert_eq!(done.output, "6 * 7 = 42");
     let mut steps = 0;
@@ -250,7 +248,7 @@ async fn a_watcher_sees_each_step_and_the_end() {
                 assert_eq!(step.index, steps);
             }
             Progress::Done(end) => ended = end.output == done.output,
-            Progress::Text { .. } => {}
+            Progress::Text { .. } | Progress::Approval(_) => {}
         }
     }
     assert!(ended);

@@ -18,7 +18,7 @@ async fn serve(rig: &Rig, twin: &str, goal: &str, tools: &[&str]) -> Interaction
         node: SigningIdentity::from_seed(&[7; 32]).did().clone(),
         tools: tools.iter().map(|name| (*name).to_owned()).collect(),
     };
-    let request = GoalRequest { goal: goal.into() };
+    let request = GoalRequest::new(goal);
     rig.mind.serve(twin, request, guest, None).await.unwrap()
 }
 

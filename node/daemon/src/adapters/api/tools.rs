@@ -89,6 +89,22 @@ impl ToolAccess for PagiNode {
         Ok(self.mind.decide(id, answer).await?)
     }
 
+    async fn request_call(
+        &self,
+        twin_id: &str,
+        tool: &str,
+        parameters: &serde_json::Value,
+    ) -> Result<Option<Approval>, ApiError> {
+        self.mind
+            .request_call(twin_id, tool, parameters)
+            .await?
+            .map_err(|denied| ApiError::Forbidden(denied.message))
+    }
+
+    async fn await_approval(&self, id: u64) -> Result<Approval, ApiError> {
+        Ok(self.mind.await_approval(id).await?)
+    }
+
     async fn mcp_servers(&self) -> Result<Vec<McpServer>, ApiError> {
         Ok(self.mcp_servers.list().await)
     }

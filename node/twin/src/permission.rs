@@ -1,0 +1,280 @@
+//! The way of a call to its tool: the ethics gate, the user's rules, and the user's word where one is needed.
+
+use std::time::Instant;
+
+use pagi_api::{
+    approvals::{Approval, ApprovalState, Origin},
+    goal::{PlannedStep, Progress},
+};
+use pagi_policy::Verdict;
+use serde_json::Value;
+
+use crate::{
+    Mind, TwinError,
+    executive::Stop,
+    planner::{
+        self,
+        answer::{CallFailure, Judged},
+    },
+    ports::{Adopted, Risk},
+    rules::{Permission, Wanted, permission},
+    trace::Trace,
+};
+
+const SEND: &str = "didcomm_send_message";
+const INBOX: &str = "didcomm_get_inbox";
+
+/// `Ok(None)`: the call may be made. `Ok(Some)`: it waits for the user. `Err`: it may not be made.
+pub type Clearance = Result<Option<Approval>, CallFailure>;
+
+fn denied(message: String) -> CallFailure {
+    CallFailure {
+        kind: "denied".into(),
+        message,
+    }
+}
+
+/// Whether a call is the one reply that the goal orders, to the only sender whose messages it read.
+fn is_ordered_reply(trace: &Trace, call: &Approval) -> bool {
+    let inboxes = trace
+        .results_of(INBOX)
+        .filter_map(|inbox| inbox["messages"].as_array());
+    let mut senders = inboxes.flatten().map(|message| &message["from"]).peekable();
+    let mut fields = call.parameters.as_object().into_iter().flatten();
+    call.tool == SEND
+        && planner::orders_reply(&trace.goal)
+        && trace.results_of(SEND).next().is_none()
+        && fields.all(|(name, value)| {
+            value.is_null() || ["to_did", "body", "thid", "from_twin_id"].contains(&name.as_str())
+        })
+        && senders.peek().is_some()
+        && senders.all(|from| *from == call.parameters["to_did"])
+}
+
+impl Mind {
+    /// A call as the user would be shown it, and what it does. An unknown tool counts as one that acts.
+    fn draft(&self, twin_id: &str, tool: &str, parameters: &Value) -> (Approval, Wanted) {
+        let mut call = Approval {
+            twin_id: twin_id.to_owned(),
+            tool: tool.to_owned(),
+            parameters: parameters.clone(),
+            ..Approval::default()
+        };
+        let mut risk = Risk::Acts;
+        if let Some(facts) = self.inner.tools.facts(tool, parameters) {
+            (call.tool, call.effect, risk) = (facts.tool, facts.effect, facts.risk);
+        }
+        (
+            call,
+            Wanted {
+                risk,
+                is_named: false,
+                is_ordered: false,
+                after_outside_text: false,
+            },
+        )
+    }
+
+    fn draft_in_goal(&self, trace: &Trace, tool: &str, parameters: &Value) -> (Approval, Wanted) {
+        let (call, wanted) = self.draft(&trace.twin.twin_id, tool, parameters);
+        let after_outside_text = trace.read_outside_text;
+        (
+            Approval {
+                goal: trace.goal.clone(),
+                origin: trace.origin,
+                after_outside_text,
+                ..call
+            },
+            Wanted {
+                after_outside_text,
+                ..wanted
+            },
+        )
+    }
+
+    /// Carries out a decision: a call that needs the user's word is kept for it.
+    async fn enforce(
+        &self,
+        call: Approval,
+        permission: Permission,
+    ) -> Result<Clearance, TwinError> {
+        let tool = &call.tool;
+        Ok(match permission {
+            Permission::Granted => Ok(None),
+            Permission::Never => Err(denied(format!(
+                "you said that `{tool}` is never to be called; `pagi approvals forget {tool}` takes that back"
+            ))),
+            Permission::ReadOnly => Err(denied(format!(
+                "`{tool}` may change things, and on this node nothing does (`tools.mode` is \"read-only\")"
+            ))),
+            // The user is not asked about a call that could not run.
+            Permission::Ask => match self
+                .inner
+                .tools
+                .check(&call.twin_id, tool, &call.parameters)
+            {
+                Ok(()) => Ok(Some(self.ask_user(call).await?)),
+                Err(failure) => Err(failure),
+            },
+        })
+    }
+
+    /// Decides whether an MCP client may make a call as a twin.
+    ///
+    /// # Errors
+    /// [`TwinError::Unethical`], and those of the store.
+    pub async fn request_call(
+        &self,
+        twin_id: &str,
+        tool: &str,
+        parameters: &Value,
+    ) -> Result<Clearance, TwinError> {
+        self.judge_call(Some(twin_id), tool, parameters).await?;
+        let (mut call, wanted) = self.draft(twin_id, tool, parameters);
+        call.origin = Origin::Mcp;
+        let decision = permission(self.inner.config.permission, self.tool_rule(&call)?, wanted);
+        self.enforce(call, decision).await
+    }
+
+    async fn clearance(
+        &self,
+        trace: &Trace,
+        tool: &str,
+        parameters: &Value,
+    ) -> Result<Clearance, TwinError> {
+        // An order to stop holds for what is under way as well.
+        if let Some(stop) = self.stopped(Some(&trace.twin.did)) {
+            return Ok(Err(denied(stop.to_string())));
+        }
+        if !trace.may_call(tool) {
+            return Ok(Err(denied(format!(
+                "`{tool}` is not open to goals of other nodes"
+            ))));
+        }
+        let (call, mut wanted) = self.draft_in_goal(trace, tool, parameters);
+        let rule = self.tool_rule(&call)?;
+        // What other nodes may call is set in `[work] tools`.
+        if trace.guest.is_some() && rule != Some(false) {
+            return Ok(Ok(None));
+        }
+        if trace.origin == Origin::User && wanted.risk != Risk::Reads {
+            wanted.is_named = self
+                .tells_all(&trace.twin.twin_id, &trace.goal, parameters)
+                .await;
+            wanted.is_ordered = wanted.is_named && planner::orders_call(&trace.goal, tool)
+                || is_ordered_reply(trace, &call);
+            // One order is one call.
+            wanted.is_ordered &= !trace.has_called(tool, parameters);
+        }
+        self.enforce(call, permission(self.inner.config.permission, rule, wanted))
+            .await
+    }
+
+    /// Judges, calls and audits one tool call.
+    pub(crate) async fn call_tool(
+        &self,
+        trace: &mut Trace,
+        playbook: &Adopted,
+        tool: &str,
+        parameters: Value,
+    ) -> Result<Result<Value, CallFailure>, Stop> {
+        let start = Instant::now();
+        let gate = self.gate(playbook)?;
+        if let Verdict::Refused(refusal) = self.judge_parameters(&gate, tool, &parameters) {
+            let failure = CallFailure {
+                kind: "refused".into(),
+                message: refusal.explanation.clone(),
+            };
+            trace
+                .tool_called(tool, parameters, &Err(failure), start)
+                .await?;
+            return Err(Stop::Refused(Box::new(refusal)));
+        }
+        let result = match self.clearance(trace, tool, &parameters).await? {
+            Ok(None) => {
+                self.inner
+                    .tools
+                    .call(&trace.twin.twin_id, tool, parameters.clone())
+                    .await
+            }
+            Ok(Some(approval)) => {
+                if let Some(result) = self.attend(trace, &approval).await {
+                    // The answer to the approval has logged it.
+                    trace.tool_step(tool, parameters, &result, start);
+                    return Ok(result);
+                }
+                if !trace.approvals.contains(&approval) {
+                    trace.approvals.push(approval);
+                }
+                Err(denied(format!(
+                    "`{tool}` was not called: the user is asked first, and will have it done or not"
+                )))
+            }
+            Err(failure) => Err(failure),
+        };
+        trace.tool_called(tool, parameters, &result, start).await?;
+        Ok(result)
+    }
+
+    /// Waits for the answer of a user who watches the goal; `None` if nobody does, or they leave.
+    async fn attend(
+        &self,
+        trace: &Trace,
+        approval: &Approval,
+    ) -> Option<Result<Value, CallFailure>> {
+        let sink = trace.progress.as_ref().filter(|_| trace.attended)?;
+        sink.send(Progress::Approval(Box::new(approval.clone())))
+            .await
+            .ok()?;
+        let settled = tokio::select! {
+            settled = self.await_approval(approval.id) => settled.ok()?,
+            () = sink.closed() => return None,
+        };
+        Some(match settled.state {
+            ApprovalState::Done => Ok(settled.result),
+            ApprovalState::Failed => Err(CallFailure {
+                kind: "failed".into(),
+                message: settled.result.as_str().unwrap_or_default().to_owned(),
+            }),
+            _ => Err(denied(format!("the user did not allow `{}`", settled.tool))),
+        })
+    }
+
+    /// Keeps a call that the goal may mean for the user to decide on; `None` if a rule allows it.
+    pub(crate) async fn hold_guess(
+        &self,
+        trace: &mut Trace,
+        step: &PlannedStep,
+    ) -> Result<Option<Judged>, TwinError> {
+        let (call, wanted) = self.draft_in_goal(trace, &step.tool, &step.parameters);
+        let rule = self.tool_rule(&call)?;
+        let decision = match permission(
+            self.inner.config.permission,
+            rule,
+            Wanted {
+                risk: Risk::Acts,
+                ..wanted
+            },
+        ) {
+            // The mode `auto` does not act on a guess.
+            Permission::Granted if rule.is_none() => Permission::Ask,
+            decision => decision,
+        };
+        let output = match self.enforce(call, decision).await? {
+            Ok(None) => return Ok(None),
+            Ok(Some(approval)) => {
+                trace.approvals.push(approval);
+                format!(
+                    "`{}` would do this. It may change things, so it waits for your word.",
+                    step.tool
+                )
+            }
+            Err(why) => format!("Not done: {why}."),
+        };
+        Ok(Some(Judged {
+            reached: false,
+            output,
+            contributed: Vec::new(),
+        }))
+    }
+}
