@@ -122,6 +122,8 @@ pub enum Origin {
     Peer,
     /// An MCP client.
     Mcp,
+    /// A schedule.
+    Schedule,
 }
 
 /// A standing answer for all calls that match. An unset field matches every call, and `*` in a pattern any text.

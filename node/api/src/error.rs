@@ -26,6 +26,8 @@ pub enum Thing {
     /// In a folder that has a CID.
     Entry,
     McpServer,
+    Memory,
+    Schedule,
     /// Something merged: an artifact or a revision.
     Merged,
     Pin,
@@ -57,6 +59,8 @@ impl Thing {
             Self::Credential => ("credential", None),
             Self::Document => ("document", None),
             Self::Entry => ("entry", None),
+            Self::Memory => ("memory", Some("`pagi memory list` shows what is kept")),
+            Self::Schedule => ("schedule", Some("`pagi schedule list` shows the schedules")),
             Self::McpServer => (
                 "MCP server",
                 Some("`pagi mcp list` shows the servers there are"),

@@ -86,6 +86,9 @@ pub struct GoalRequest {
     /// The reader of the event stream answers approvals, so the goal waits for each and then goes on.
     #[serde(default)]
     pub attended: bool,
+    /// What it may use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget: Option<crate::schedules::Budget>,
 }
 
 impl GoalRequest {
@@ -95,6 +98,7 @@ impl GoalRequest {
             goal: goal.into(),
             origin: Origin::User,
             attended: false,
+            budget: None,
         }
     }
 }

@@ -7,12 +7,14 @@
 pub mod approvals;
 mod clock;
 pub mod content;
+pub mod daily;
 mod error;
 pub mod goal;
 pub mod mcp;
 pub mod membership;
 pub mod messages;
 mod node;
+pub mod schedules;
 mod socket;
 pub mod sse;
 mod sure_clock;

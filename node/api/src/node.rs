@@ -79,7 +79,7 @@ pub type EventStream = BoxStream<'static, Result<LoggedEvent, ApiError>>;
 /// Every call fails with the [`ApiError`] its route turns into a problem document; a write is
 /// acknowledged (returns `Ok`) only when it is durable.
 #[async_trait]
-pub trait Node: crate::trust::Trust + ToolAccess + 'static {
+pub trait Node: crate::trust::Trust + crate::daily::Daily + ToolAccess + 'static {
     /// The node at a glance.
     async fn info(&self) -> Result<NodeInfo, ApiError>;
     /// The node's own DID document.

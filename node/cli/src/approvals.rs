@@ -48,7 +48,7 @@ struct RuleArgs {
     #[arg(long = "arg", value_name = "NAME=PATTERN")]
     arguments: Vec<String>,
     /// Only for goals and calls from there
-    #[arg(long, value_parser = ["user", "peer", "mcp"])]
+    #[arg(long, value_parser = ["user", "peer", "mcp", "schedule"])]
     origin: Option<String>,
     #[command(flatten)]
     twin: OptionalTwinArg,

@@ -41,6 +41,7 @@ mod peers;
 mod playbook;
 mod plugin;
 pub mod render;
+pub mod schedule;
 mod select;
 mod skill;
 mod status;
@@ -53,6 +54,7 @@ pub mod swarms;
 mod token;
 mod tool;
 mod twin;
+mod ui;
 
 use std::{ffi::OsString, process::ExitCode};
 
@@ -152,6 +154,11 @@ enum Command {
     Approve(approvals::AnswerArgs),
     /// Refuse a waiting call
     Deny(approvals::AnswerArgs),
+    /// Goals that run by time or by event
+    #[command(subcommand)]
+    Schedule(schedule::ScheduleCommand),
+    /// Open the web interface
+    Ui(ui::UiArgs),
     /// The folders that twins may work in
     #[command(subcommand)]
     Folder(folder::FolderCommand),
@@ -338,6 +345,8 @@ async fn dispatch(
         Command::Approvals(args) => approvals::approvals(args, ctx).await,
         Command::Approve(args) => approvals::decide(args, true, ctx).await,
         Command::Deny(args) => approvals::decide(args, false, ctx).await,
+        Command::Schedule(command) => schedule::schedule(command, ctx).await,
+        Command::Ui(args) => ui::ui(args, ctx).await,
         Command::Folder(command) => folder::folder(command, ctx).await,
         Command::Skill(command) => skill::skill(command, ctx).await,
         Command::Plan(args) => ask::plan(args, ctx).await,

@@ -24,13 +24,14 @@ use axum::{
 use pagi_api::ApiError;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::{failure::Failure, token::Token};
+use crate::{failure::Failure, sessions::Sessions, token::Token};
 
 /// What a caller must show on one kind of listener.
 #[derive(Clone, Debug)]
 pub struct Guard {
     token: Option<Token>,
     hosts: Hosts,
+    pub(crate) sessions: Arc<Sessions>,
     /// The paths that need no token, each with one place for a caller.
     open: BTreeMap<&'static str, Arc<Semaphore>>,
 }
@@ -51,6 +52,7 @@ impl Guard {
             token: None,
             hosts: Hosts::default(),
             open: BTreeMap::new(),
+            sessions: Arc::default(),
         }
     }
 
@@ -69,6 +71,7 @@ impl Guard {
                 addrs,
             },
             open: BTreeMap::new(),
+            sessions: Arc::default(),
         }
     }
 
@@ -118,7 +121,9 @@ impl Guard {
             }
         }
         match &self.token {
-            Some(token) if !self.open.contains_key(uri.path()) => check_token(token, headers),
+            Some(token) if !self.open.contains_key(uri.path()) => {
+                check_token(token, &self.sessions, headers)
+            }
             _ => Ok(()),
         }
     }
@@ -176,7 +181,7 @@ fn host_of(uri: &Uri, headers: &HeaderMap) -> Result<Option<Authority>, Failure>
     }
 }
 
-fn check_token(token: &Token, headers: &HeaderMap) -> Result<(), Failure> {
+fn check_token(token: &Token, sessions: &Sessions, headers: &HeaderMap) -> Result<(), Failure> {
     let unauthorized = |detail: &str| Err(ApiError::Unauthorized(detail.to_owned()).into());
     let Some(shown) = only(headers, &header::AUTHORIZATION)? else {
         return unauthorized("send `Authorization: Bearer TOKEN`; `pagi token` prints the token");
@@ -186,7 +191,7 @@ fn check_token(token: &Token, headers: &HeaderMap) -> Result<(), Failure> {
         .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
         .map(|(_, secret)| secret.trim());
     match bearer {
-        Some(secret) if token.matches(secret.as_bytes()) => Ok(()),
+        Some(secret) if token.matches(secret.as_bytes()) || sessions.knows(secret) => Ok(()),
         Some(_) => unauthorized("the token is not this node's; `pagi token` prints the right one"),
         None => unauthorized("the Authorization header is not `Bearer TOKEN`"),
     }

@@ -22,9 +22,11 @@ mod mcp;
 mod openapi;
 mod routes;
 mod server;
+mod sessions;
 mod shield;
 mod socket;
 mod token;
+mod web;
 mod work;
 
 pub use config::{ControlConfig, ControlError, Limits};

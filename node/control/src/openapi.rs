@@ -146,6 +146,7 @@ fn path_parameters(route: &Route) -> Vec<Value> {
                 "plugin_name" => "The plugin's name.",
                 "cid" => "A CID.",
                 "task_id" => "The task's id.",
+                "schedule" => "The schedule's number.",
                 "peer" => "A peer id or a node's DID.",
                 _ => "",
             };

@@ -101,6 +101,8 @@ pub async fn serve(config: ControlConfig, node: Arc<dyn Node>) -> Result<Control
 
     let work = Work::default();
     let api = Api {
+        sessions: Arc::default(),
+        address: tcp.as_ref().map(|(_, addr)| *addr),
         node,
         max_body_bytes: config.max_body_bytes,
         limits: config.limits,

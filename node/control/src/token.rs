@@ -103,10 +103,14 @@ impl Token {
             })
     }
 
-    fn create(path: &Path) -> Result<Self, TokenError> {
+    pub(crate) fn random() -> Result<Self, TokenError> {
         let mut random = [0; RANDOM_BYTES];
         getrandom::fill(&mut random).map_err(TokenError::Randomness)?;
-        let token = hex::encode(random);
+        Ok(Self(hex::encode(random).into()))
+    }
+
+    fn create(path: &Path) -> Result<Self, TokenError> {
+        let Self(token) = Self::random()?;
         let io_error = |source| TokenError::Io {
             path: path.to_owned(),
             source,
@@ -124,7 +128,7 @@ impl Token {
             let _ = fs::remove_file(path);
             return Err(io_error(source));
         }
-        Ok(Self(token.into()))
+        Ok(Self(token))
     }
 
     /// A token from its 64 hex digits, with or without white space around them.

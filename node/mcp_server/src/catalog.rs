@@ -139,6 +139,7 @@ _ => *wanted == twin.twin_id || *wanted == twin.state["name"],
             goal: text(call, "goal")?.to_owned(),
             origin: Origin::Mcp,
             attended: false,
+            budget: None,
         };
         let (sink, mut progress) = tokio::sync::mpsc::channel(64);
         let report = async {

@@ -92,6 +92,15 @@ fn apply_op(
             reason,
         } => messages::settle(txn, twin_id, id, *fate, reason.as_deref())?,
         PreparedOp::DocumentGone(name) => documents::remove(txn, name)?,
+        PreparedOp::Memory { entry, bytes } if entry.is_forgotten() => {
+            let (mut table, key) = (
+                txn.open_table(MEMORY.definition())?,
+                (entry.twin_id.as_str(), entry.seq),
+            );
+            if table.remove(key)?.is_some() {
+                table.insert(key, bytes.as_slice())?;
+            }
+        }
         PreparedOp::Memory { entry, bytes } => {
             let twin_id = entry.twin_id.as_str();
             let mut table = txn.open_table(MEMORY.definition())?;

@@ -135,6 +135,15 @@ impl Batch {
         batch
     }
 
+    /// Empties an entry of a twin's memory, which no read returns from then on. Its number stays taken.
+    pub fn forget(self, entry: MemoryEntry) -> Self {
+        self.with(Op::Memory(MemoryEntry {
+            id: String::new(),
+            content: String::new(),
+            ..entry
+        }))
+    }
+
     /// Puts a twin's emotion. Its numbers must be finite.
     pub fn emotion(self, twin_id: impl Into<String>, record: EmotionRecord) -> Self {
         self.with(Op::Emotion {

@@ -124,6 +124,12 @@ pub struct MemoryEntry {
     pub is_goal: bool,
 }
 
+impl MemoryEntry {
+    pub(crate) fn is_forgotten(&self) -> bool {
+        self.id.is_empty()
+    }
+}
+
 /// How a twin feels.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct EmotionRecord {

@@ -67,9 +67,9 @@ impl Store {
             memory_entry(twin_id, key.value().1, bytes.value())
         };
         if newest_first {
-            range.rev().take(limit).map(entry).collect()
+            range.rev().map(entry).filter(is_kept).take(limit).collect()
         } else {
-            range.take(limit).map(entry).collect()
+            range.map(entry).filter(is_kept).take(limit).collect()
         }
     }
 
@@ -85,6 +85,7 @@ impl Store {
             let (key, bytes) = row?;
             memory_entry(twin_id, key.value().1, bytes.value())
         })
+        .filter(is_kept)
         .collect()
     }
 
@@ -96,10 +97,10 @@ impl Store {
         let table = self.begin_read()?.open_table(MEMORY.definition())?;
         let bytes = table.get((twin_id, seq))?;
         let entry = bytes.map(|bytes| memory_entry(twin_id, seq, bytes.value()));
-        entry.transpose()
+        entry.filter(is_kept).transpose()
     }
 
-    /// How many memories of a twin are kept.
+    /// How many memories of a twin are kept, with the places of forgotten ones.
     ///
     /// # Errors
     /// Those of every read.
@@ -428,6 +429,10 @@ fn with_bytes(
 /// comes first, by its text.
 fn place_in_time(text: &str) -> (Option<OffsetDateTime>, String) {
     (OffsetDateTime::parse(text, &Rfc3339).ok(), text.to_owned())
+}
+
+fn is_kept(entry: &Result<MemoryEntry, StoreError>) -> bool {
+    !entry.as_ref().is_ok_and(MemoryEntry::is_forgotten)
 }
 
 fn memory_entry(twin_id: &str, seq: u64, bytes: &[u8]) -> Result<MemoryEntry, StoreError> {

@@ -56,13 +56,7 @@ impl Mind {
         let slots = Slots::parse(&trace.goal);
         let settings = Playbook::from_document(playbook.state.settings()).unwrap_or_default();
         let room = SHOWN_PER_TOKEN * settings.context_engineering.max_context_tokens;
-        let system = format!(
-            "{}{}\nWhere you cannot reach the goal, or did not, begin your answer with \
-             {UNREACHED} and say why.\n{}",
-            who(&trace.twin.state, trace.guest.is_none()),
-            context.system,
-            date_line(&ZonedDateTime::now(), time_zone().as_deref())
-        );
+        let system = system_message(trace, context);
         let mut messages = opening(&system, &context.data, &trace.goal);
         let (mut calls, mut templates) = (Vec::new(), Vec::new());
         for _ in 0..model.max_turns.max(1) {
@@ -79,10 +73,11 @@ impl Mind {
                     .facts(&call.tool, &Value::Null)
                     .is_none_or(|facts| facts.returns_outside_text)
             });
+            let offered = shortlist(&ranked, by_meaning);
+            let tokens = prompt_tokens(&messages, &offered);
+            trace.afford(0, tokens).map_err(Stop::Cut)?;
             let turn = model
-                .turn(&messages, &shortlist(&ranked, by_meaning), &mut |text| {
-                    held.push(text)
-                })
+                .turn(&messages, &offered, &mut |text| held.push(text))
                 .await;
             let turn = match turn {
                 Ok(turn) => turn,
@@ -91,7 +86,9 @@ impl Mind {
                     return Err(Stop::Model(error, calls));
                 }
             };
-            trace.model_answered(model.name(), &turn, start).await?;
+            trace
+                .model_answered(model.name(), &turn, tokens, start)
+                .await?;
             if let Some(refusal) = held.finish() {
                 return Err(Stop::Refused(Box::new(refusal)));
             }
@@ -182,6 +179,12 @@ impl Mind {
     }
 }
 
+/// Estimated tokens of a request.
+fn prompt_tokens(messages: &[Value], tools: &[ToolInfo]) -> u64 {
+    let tools: usize = tools.iter().map(crate::inference::offered_tokens).sum();
+    (crate::context::tokens(&json!(messages).to_string()) + tools) as u64
+}
+
 /// The arguments that a model wrote.
 fn parsed(arguments: &str) -> Result<Value, CallFailure> {
     if arguments.trim().is_empty() {
@@ -208,6 +211,15 @@ fn out_of_turns(model: &ChatModel, calls: &[Call]) -> Judged {
         ),
         contributed: Vec::new(),
     }
+}
+
+fn system_message(trace: &Trace, context: &Told) -> String {
+    format!(
+        "{}{}\nWhere you cannot reach the goal, or did not, begin your answer with {UNREACHED} and say why.\n{}",
+        who(&trace.twin.state, trace.guest.is_none()),
+        context.system,
+        date_line(&ZonedDateTime::now(), time_zone().as_deref())
+    )
 }
 
 /// The messages that begin a conversation. Only `system` gives orders beside the user; `data`, which others may

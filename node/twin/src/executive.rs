@@ -73,6 +73,8 @@ pub(crate) enum Stop {
     Refused(Box<Refusal>),
     /// The model gave no answer; the calls it had made before.
     Model(ModelError, Vec<Call>),
+    /// The user or the budget ended it.
+    Cut(crate::usage::Cutoff),
     /// The node itself failed.
     Node(TwinError),
 }
@@ -114,7 +116,7 @@ impl Mind {
         let playbook = self.inner.collective.playbook();
         let mut trace = Trace::start(self, twin, request, guest, &playbook, progress).await?;
 
-        let goal = trace.goal.clone();
+        let (goal, cutoff) = (trace.goal.clone(), self.cutoff(&trace));
         if let Some(refusal) = self.judge(&mut trace, &playbook, Subject::Goal(&goal))? {
             return trace.refused(refusal).await;
         }
@@ -125,13 +127,19 @@ impl Mind {
         if parts::is_not_to_be_kept(&trace.goal) {
             tools.retain(|tool| tool.name != planner::REMEMBER);
         }
-        let acted = self
-            .think_and_act(&mut trace, &playbook, &tools, &context)
-            .await;
+        let acted = tokio::select! {
+            acted = Box::pin(self.think_and_act(&mut trace, &playbook, &tools, &context)) => acted,
+            why = cutoff => Err(Stop::Cut(why)),
+        };
         let outcome = match acted {
             Ok(outcome) => outcome,
             Err(Stop::Refused(refusal)) => return trace.refused(*refusal).await,
             Err(Stop::Model(error, calls)) => unanswered(&trace.engine, &error, &calls),
+            Err(Stop::Cut(why)) => {
+                let output =
+                    format!("The goal was ended: {why}. What tools had begun is not undone.");
+                return trace.finish(GoalStatus::Failed, output, None).await;
+            }
             Err(Stop::Node(error)) => return Err(error),
         };
         let output = Subject::Output(&outcome.judged.output);
@@ -140,7 +148,7 @@ impl Mind {
         }
         trace.answered(&outcome.judged);
         // A goal that a stop broke off teaches nothing.
-        let lesson = if trace.guest.is_none() && self.stopped(Some(&trace.twin.did)).is_none() {
+        let lesson = if trace.leaves_marks() && self.stopped(Some(&trace.twin.did)).is_none() {
             let twins = self.twins()?;
             let dids = twins.iter().filter_map(|twin| twin.did.parse().ok());
             let household: BTreeSet<Did> = dids.collect();
@@ -160,7 +168,7 @@ impl Mind {
         } else {
             GoalStatus::Failed
         };
-        if trace.guest.is_none() {
+        if trace.leaves_marks() {
             self.inner.collective.goal_ended(outcome.judged.reached);
         }
         trace.engine = outcome.engine;
@@ -208,6 +216,9 @@ impl Mind {
         tools: &[ToolInfo],
         context: &Told,
     ) -> Result<Outcome, Stop> {
+        if let Some(parameters) = self.ordered_schedule(trace) {
+            return self.make_schedule(trace, playbook, parameters).await;
+        }
         let Engine::Model(model) = self.engine() else {
             return self.run_planner(trace, playbook, tools).await;
         };

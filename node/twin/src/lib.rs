@@ -33,6 +33,7 @@ pub mod ports;
 pub mod private;
 pub mod reflection;
 mod rules;
+mod scheduled;
 mod shortlist;
 mod speech;
 mod talk;
@@ -40,6 +41,7 @@ mod thinking;
 mod trace;
 pub mod twins;
 mod understood;
+mod usage;
 
 pub use approvals::Mode;
 pub use error::TwinError;

@@ -13,6 +13,7 @@ mod letters;
 mod outbox;
 mod receive;
 mod replies;
+mod results;
 mod rotation;
 mod throttle;
 
@@ -162,22 +163,12 @@ impl Mind {
             return Err(TwinError::Refused(why));
         }
         let packed = seal(&message, packing, &identity, &to)?;
-        let expires_at_ms = message.expires_time.unwrap_or(0).saturating_mul(1000);
         let outgoing = OutboxMessage {
-            id: message.id.clone(),
-            twin_id: twin_id.to_owned(),
-            to: to.to_string(),
             to_url: url,
-            msg_type: message.type_.clone(),
-            packed,
-            created_at: now_text(),
-            expires_at_ms,
-            attempts: 0,
             next_attempt_ms: now.saturating_add(FIRST_TRY_MS),
-            last_error: None,
-            held_by: None,
-            automatic: false,
+            ..queued(&message, twin_id, &to, packed)
         };
+        let expires_at_ms = outgoing.expires_at_ms;
         self.writes_to(twin_id, &to).await?;
         let after = self.store().last_event_seq()?;
         let audit = AuditRecord::new(now_text(), twin_id, "message_sent", "allowed")
@@ -298,6 +289,26 @@ impl Mind {
 enum Direction {
     Incoming,
     Outgoing,
+}
+
+/// A sealed message for the outbox, due at once.
+fn queued(message: &Message, twin_id: &str, to: &Did, packed: String) -> OutboxMessage {
+    let expires_at_ms = message.expires_time.unwrap_or(0).saturating_mul(1000);
+    OutboxMessage {
+        id: message.id.clone(),
+        twin_id: twin_id.to_owned(),
+        to: to.to_string(),
+        to_url: None,
+        msg_type: message.type_.clone(),
+        packed,
+        created_at: now_text(),
+        expires_at_ms,
+        attempts: 0,
+        next_attempt_ms: now_ms(),
+        last_error: None,
+        held_by: None,
+        automatic: false,
+    }
 }
 
 /// The message that `request` asks for.

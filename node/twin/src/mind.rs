@@ -80,6 +80,10 @@ pub(crate) struct Inner {
     pub(crate) approving: tokio::sync::Mutex<()>,
     /// Notified when a call that waited is settled.
     pub(crate) settled: tokio::sync::Notify,
+    /// The ids of twins whose goals the user stops.
+    pub(crate) stops: tokio::sync::broadcast::Sender<String>,
+    /// Held while the day's usage is added to.
+    pub(crate) counting: tokio::sync::Mutex<()>,
     /// Answers to questions of MCP servers, by approval id.
     pub(crate) answers: tokio::sync::broadcast::Sender<(u64, Option<Value>)>,
     /// The notes of the twins, as far as they were searched by meaning.
@@ -120,6 +124,8 @@ impl Mind {
             orders,
             outbox: tokio::sync::Notify::new(),
             notes: AllNotes::default(),
+            stops: tokio::sync::broadcast::Sender::new(16),
+            counting: tokio::sync::Mutex::default(),
             settled: tokio::sync::Notify::new(),
             answers: tokio::sync::broadcast::Sender::new(16),
             approving: tokio::sync::Mutex::default(),

@@ -16,7 +16,7 @@ use crate::{
         self,
         answer::{CallFailure, Judged},
     },
-    ports::{Adopted, Risk},
+    ports::{Adopted, Risk, SCHEDULE_GOAL},
     rules::{Permission, Wanted, permission},
     trace::Trace,
 };
@@ -148,7 +148,7 @@ impl Mind {
         }
         if !trace.may_call(tool) {
             return Ok(Err(denied(format!(
-                "`{tool}` is not open to goals of other nodes"
+                "`{tool}` is not open to goals of other nodes or of schedules"
             ))));
         }
         let (call, mut wanted) = self.draft_in_goal(trace, tool, parameters);
@@ -162,7 +162,9 @@ impl Mind {
                 .tells_all(&trace.twin.twin_id, &trace.goal, parameters)
                 .await;
             wanted.is_ordered = wanted.is_named && planner::orders_call(&trace.goal, tool)
-                || is_ordered_reply(trace, &call);
+                || is_ordered_reply(trace, &call)
+                || tool == SCHEDULE_GOAL
+                    && self.ordered_schedule(trace).as_ref() == Some(parameters);
             // One order is one call.
             wanted.is_ordered &= !trace.has_called(tool, parameters);
         }
@@ -179,6 +181,7 @@ impl Mind {
         parameters: Value,
     ) -> Result<Result<Value, CallFailure>, Stop> {
         let start = Instant::now();
+        trace.afford(1, 0).map_err(Stop::Cut)?;
         let gate = self.gate(playbook)?;
         if let Verdict::Refused(refusal) = self.judge_parameters(&gate, tool, &parameters) {
             let failure = CallFailure {

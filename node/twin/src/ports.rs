@@ -11,6 +11,9 @@ use serde_json::Value;
 
 use crate::planner::{ToolInfo, answer::CallFailure};
 
+/// The tool that makes a schedule.
+pub const SCHEDULE_GOAL: &str = "schedule_goal";
+
 /// The tools of the node.
 #[async_trait]
 pub trait Tools: Send + Sync {
@@ -44,6 +47,11 @@ pub trait Tools: Send + Sync {
 
     /// Whether a call of this tool sends its parameters off the node.
     fn leaves_node(&self, name: &str) -> bool;
+
+    /// When and what, if `goal` is an order for later.
+    fn split_for_later(&self, _goal: &str) -> Option<(String, String)> {
+        None
+    }
 
     /// Further tools of `twin_id` that only a language model can use.
     fn for_models(&self, _twin_id: &str) -> Vec<ToolInfo> {

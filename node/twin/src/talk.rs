@@ -46,6 +46,8 @@ impl Mind {
             named.filter(|name| !name.is_empty()).unwrap_or("pagi"),
             date_line(&ZonedDateTime::now(), time_zone().as_deref())
         );
+        let tokens = (crate::context::tokens(&system) + crate::context::tokens(goal)) as u64;
+        trace.afford(0, tokens).map_err(Stop::Cut)?;
         let said = vec![
             Saying::new(Who::System, system),
             Saying::new(Who::User, goal),
@@ -76,7 +78,7 @@ impl Mind {
             text,
             ..Turn::default()
         };
-        trace.model_answered(&name, &turn, start).await?;
+        trace.model_answered(&name, &turn, tokens, start).await?;
         if let Some(refusal) = held.finish() {
             return Err(Stop::Refused(Box::new(refusal)));
         }

@@ -9,6 +9,7 @@ use pagi_api::{
         StepKind, StepStatus,
     },
     now_text,
+    schedules::Budget,
 };
 use pagi_messages::{Event, EventType};
 use pagi_policy::Refusal;
@@ -27,9 +28,10 @@ use crate::{
         answer::{CallFailure, Judged, words},
         parts::is_not_to_be_kept,
     },
-    ports::Adopted,
+    ports::{Adopted, SCHEDULE_GOAL},
     private::shown,
     twins::{feel, remember, remember_goal},
+    usage::Cutoff,
 };
 
 /// What stands in the log for a goal that asks not to be kept.
@@ -61,6 +63,9 @@ pub(crate) struct Trace {
     pub(crate) origin: Origin,
     /// The watcher answers approvals.
     pub(crate) attended: bool,
+    pub(crate) budget: Option<Budget>,
+    /// Estimated tokens to and from a model so far.
+    tokens: u64,
     pub(crate) progress: Option<ProgressSink>,
     pub(crate) engine: String,
     pub(crate) fallback: Option<String>,
@@ -95,6 +100,7 @@ impl Trace {
             goal,
             origin,
             attended,
+            budget,
         } = request;
         let unkept = is_not_to_be_kept(&goal);
         let shown = if unkept { NOT_KEPT } else { &goal };
@@ -103,7 +109,7 @@ impl Trace {
         let batch = match &guest {
             None => {
                 let batch = about(event_now(kind, "executive", json!({"goal": shown})));
-                if unkept {
+                if unkept || origin == Origin::Schedule {
                     batch
                 } else {
                     remember_goal(batch, &twin.twin_id, &goal)
@@ -118,6 +124,8 @@ impl Trace {
         mind.store().write(batch).await?;
         Ok(Self {
             mind: mind.clone(),
+            budget,
+            tokens: 0,
             origin: if guest.is_some() {
                 Origin::Peer
             } else {
@@ -147,6 +155,25 @@ impl Trace {
     pub(crate) fn may_call(&self, tool: &str) -> bool {
         let guest = self.guest.as_ref();
         guest.is_none_or(|guest| guest.tools.contains(tool))
+            && (tool != SCHEDULE_GOAL || self.leaves_marks())
+    }
+
+    /// Whether it may leave memories, a mood, lessons and schedules behind.
+    pub(crate) fn leaves_marks(&self) -> bool {
+        matches!(self.origin, Origin::User | Origin::Mcp)
+    }
+
+    /// Checks that the budget has room for so many more tool calls and tokens.
+    pub(crate) fn afford(&self, calls: usize, tokens: u64) -> Result<(), Cutoff> {
+        match self.budget {
+            Some(budget) if self.made.len() + calls > budget.calls as usize => {
+                Err(Cutoff::Calls(budget.calls))
+            }
+            Some(budget) if self.tokens + tokens > budget.tokens.into() => {
+                Err(Cutoff::Tokens(budget.tokens))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Another engine takes over.
@@ -384,8 +411,11 @@ impl Trace {
         &mut self,
         model: &str,
         turn: &Turn,
+        prompt_tokens: u64,
         start: Instant,
     ) -> Result<(), TwinError> {
+        let tokens = prompt_tokens + crate::context::tokens(&turn.message().to_string()) as u64;
+        self.tokens += tokens;
         let calls: Vec<&str> = turn.calls.iter().map(|call| call.name.as_str()).collect();
         let detail = if calls.is_empty() {
             format!("answered with {} characters", turn.text.chars().count())
@@ -395,10 +425,10 @@ impl Trace {
         let event = event_now(
             EventType::InferenceCompleted,
             "inference",
-            json!({"model": model, "calls": calls, "duration_ms": since(start)}),
+            json!({"model": model, "calls": calls, "tokens": tokens, "duration_ms": since(start)}),
         )
         .about_twin(&self.twin.twin_id);
-        self.mind.store().append_event(event).await?;
+        self.mind.record_usage(event, model, tokens).await?;
         self.step(StepKind::Inference, model, StepStatus::Ok, &detail, start);
         Ok(())
     }
@@ -470,7 +500,7 @@ impl Trace {
             GoalStatus::Failed => (Outcome::Failure, "goal failed"),
             GoalStatus::Refused => (Outcome::Refusal, "goal refused"),
         };
-        if self.guest.is_none() {
+        if self.leaves_marks() {
             let before = self.mind.emotion_record(&twin_id)?;
             let after = emotion::moved(&before, outcome, pagi_api::now_ms());
             let mut batch = Batch::new();

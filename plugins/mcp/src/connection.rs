@@ -213,10 +213,13 @@ impl Connection {
         mut call: CallToolRequestParams,
     ) -> Result<CallToolResult, McpFault> {
         for _ in 0..MAX_INPUT_ROUNDS {
-            let wanted = match self
+            let answer = self
                 .request(CallToolRequest::new(call.clone()).into())
-                .await?
-            {
+                .await;
+            if needs_task(&answer) {
+                return self.call_as_task(&call).await;
+            }
+            let wanted = match answer? {
                 ServerResult::CallToolResult(result) => return Ok(result),
                 ServerResult::InputRequiredResult(wanted) => wanted,
                 _ => {
@@ -236,6 +239,25 @@ impl Connection {
             }
         }
         Err(ToolError::failed("the tool keeps asking for more input").into())
+    }
+
+    /// Calls a tool that runs only as a task of revision 2025-11-25, which the SDK no longer knows.
+    async fn call_as_task(&self, call: &CallToolRequestParams) -> Result<CallToolResult, McpFault> {
+        let send = async |method: &str, params| {
+            Ok::<_, McpFault>(json!(
+                self.request(CustomRequest::new(method, Some(params)).into())
+                    .await?
+            ))
+        };
+        let begun = send(
+            "tools/call",
+            json!({"name": call.name, "arguments": call.arguments, "task": {}}),
+        )
+        .await?;
+        let result = send("tasks/result", json!({"taskId": begun["task"]["taskId"]})).await?;
+        Ok(serde_json::from_value(result).map_err(|error| {
+            ToolError::failed(format!("the task's result cannot be read: {error}"))
+        })?)
     }
 
     async fn request(&self, request: ClientRequest) -> Result<ServerResult, McpFault> {
@@ -269,6 +291,18 @@ impl Connection {
         });
         outcome
     }
+}
+
+/// Whether a call was refused for not being a task. The SDK drops the tool's `execution` field, which says so before.
+fn needs_task(answer: &Result<ServerResult, McpFault>) -> bool {
+    let refusal = match answer {
+        Ok(ServerResult::CallToolResult(result)) if result.is_error == Some(true) => {
+            json!(result.content).to_string()
+        }
+        Err(McpFault::Call(ToolError::Failed { message })) => message.clone(),
+        _ => return false,
+    };
+    refusal.contains("requires task augmentation")
 }
 
 /// Tells the server when nobody waits for a request any more.

@@ -30,9 +30,9 @@ TASKS = "tasks extension"
 FIXTURE, NODE, CLIENT = "server (fixture)", "server (node)", "client"
 # The guard of the control API checks Host and Origin, and the fixture has none.
 NODE_ONLY = {"dns-rebinding-protection"}
-# These need no tools of given names.
+# These need no prompts, resources or tools of given names.
 ON_NODE = NODE_ONLY | {
-    "server-initialize", "server-session-lifecycle", "ping", "tools-list", "caching",
+    "server-initialize", "server-session-lifecycle", "ping", "tools-list",
     "server-sse-multiple-streams", "http-header-validation", "input-required-result-unsupported-methods",
 }
 TIMEOUT_S = 90

@@ -4,6 +4,7 @@
 
 mod approvals;
 mod content;
+mod daily;
 mod events;
 mod goals;
 mod hive;
@@ -12,6 +13,7 @@ mod membership;
 mod messages;
 mod node;
 mod route;
+mod schedules;
 mod tasks;
 mod tools;
 mod trust;
@@ -50,6 +52,9 @@ pub(crate) struct Api {
     pub(crate) max_body_bytes: usize,
     pub(crate) limits: Limits,
     pub(crate) work: Work,
+    pub(crate) sessions: Arc<crate::sessions::Sessions>,
+    /// Where a browser reaches it.
+    pub(crate) address: Option<std::net::SocketAddr>,
 }
 
 impl Api {
@@ -91,6 +96,8 @@ pub(crate) fn table() -> Vec<Route> {
         events::routes(),
         twins::routes(),
         goals::routes(),
+        schedules::routes(),
+        daily::routes(),
         approvals::routes(),
         tools::routes(),
         mcp::routes(),
@@ -116,15 +123,22 @@ pub fn router(node: Arc<dyn Node>, guard: Guard, max_body_bytes: usize, limits: 
             max_body_bytes,
             limits,
             work: Work::default(),
+            sessions: Arc::default(),
+            address: None,
         },
         guard,
     )
 }
 
 /// As [`router`], with the server's own bookkeeping of work in flight.
-pub(crate) fn build(api: Api, outer_guard: Guard) -> Router {
+pub(crate) fn build(api: Api, mut outer_guard: Guard) -> Router {
+    outer_guard.sessions = api.sessions.clone();
     let mut open = Vec::new();
     let mut router = Router::new();
+    for (path, handler) in crate::web::routes() {
+        open.push(path);
+        router = router.route(path, handler);
+    }
     for route in table() {
         if route.open {
             open.push(route.path);

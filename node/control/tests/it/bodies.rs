@@ -291,7 +291,6 @@ async fn an_upload_may_take_longer_than_an_answer_while_it_goes_on() {
 async fn an_unknown_route_is_404_and_a_wrong_method_405() {
     let server = start().await;
     for path in [
-        "/",
         "/nothing",
         "/twins/",
         "/twins/t1/nothing",

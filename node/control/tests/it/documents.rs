@@ -37,6 +37,7 @@ async fn every_documented_example_works_and_answers_as_documented() {
                 .replace("{plugin_name}", "text_stats")
                 .replace("{task_id}", "1")
                 .replace("{approval}", "1")
+                .replace("{schedule}", "1")
                 .replace("{server}", "files")
                 .replace("{id}", "c1")
                 .replace("{cid}", "bafy1");

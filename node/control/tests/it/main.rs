@@ -13,6 +13,7 @@ mod documents;
 mod events;
 mod fake_access;
 mod fake_content;
+mod fake_daily;
 mod fake_node;
 mod fake_trust;
 mod fuzz;

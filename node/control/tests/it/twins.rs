@@ -78,7 +78,7 @@ async fn a_tool_is_called_with_or_without_twin_and_parameters() {
     let client = server.client();
     let call = json!({ "twin_id": "t1", "parameters": { "expression": "6*7" } });
     let result = client.post("/execute/calculator", &call).await.json();
-    assert_eq!(result["result"], call);
+    assert_eq!(result, call);
     assert_eq!(
         client.send("POST", "/execute/calculator", "").await.status,
         200
@@ -87,7 +87,7 @@ async fn a_tool_is_called_with_or_without_twin_and_parameters() {
     assert_eq!(client.get("/tools/t1").await.json()[0]["allowed"], true);
     // A segment is one name, decoded once.
     assert_eq!(
-        client.send("POST", "/execute/a%2Fb%2520", "").await.json()["tool"],
+        client.send("POST", "/execute/a%2Fb%2520", "").await.headers["pagi-tool"],
         "a/b%20"
     );
 }

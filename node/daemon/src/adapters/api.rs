@@ -1,5 +1,6 @@
 //! The node as its control API sees it; its concerns beyond a line or two are in files of their own.
 
+mod daily;
 mod library;
 mod presence;
 mod status;
@@ -48,6 +49,9 @@ pub struct PagiNode {
     pub(super) mind: Mind,
     pub(super) gateway: Arc<Gateway>,
     pub(super) mcp_servers: Arc<pagi_gateway::McpServers>,
+    pub(super) scheduler: Arc<pagi_schedule::Scheduler>,
+    pub(super) activity: Arc<super::activity::Activity>,
+    pub(super) config_file: std::path::PathBuf,
     pub(super) market: Market,
     pub(super) gate: Gate,
     pub(super) relays: bool,

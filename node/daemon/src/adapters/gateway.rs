@@ -11,8 +11,8 @@ use pagi_builtin_tools::FILE_TOOLS;
 use pagi_gateway::{RUN_SCRIPT, real_name};
 use pagi_plugin_host::{ToolSource, ToolSpec};
 use pagi_twin::{
-    planner::{Example, ToolInfo, answer::CallFailure},
-    ports::{CallFacts, Risk, Tools},
+    planner::{Example, ToolInfo, answer::CallFailure, is_question, parts::only_asks},
+    ports::{CallFacts, Risk, SCHEDULE_GOAL, Tools},
 };
 use serde_json::Value;
 
@@ -48,7 +48,9 @@ fn failure(error: pagi_plugin_host::ToolError) -> CallFailure {
 }
 
 fn needs_model(spec: &ToolSpec) -> bool {
-    spec.source == ToolSource::Skill || super::swarm_tools::NAMES.contains(&spec.name.as_str())
+    spec.source == ToolSource::Skill
+        || spec.name == SCHEDULE_GOAL
+        || super::swarm_tools::NAMES.contains(&spec.name.as_str())
 }
 
 #[async_trait]
@@ -93,6 +95,10 @@ impl Tools for Gateway {
         self.0
             .check(name, Some(twin_id), parameters)
             .map_err(failure)
+    }
+
+    fn split_for_later(&self, goal: &str) -> Option<(String, String)> {
+        pagi_schedule::split_goal(goal, |what| only_asks(what) && !is_question(what))
     }
 
     fn leaves_node(&self, name: &str) -> bool {

@@ -4,6 +4,7 @@
 //! [`start`] opens the rooms one after the other; they stop in the reverse order, so that nothing is
 //! acknowledged that cannot be stored any more.
 
+mod activity;
 mod announcements;
 mod api;
 mod blocks;
@@ -20,6 +21,7 @@ mod peer_exchange;
 mod reach;
 mod reputation;
 mod request_slots;
+mod schedules;
 mod start;
 mod swarm_tools;
 mod trust;
@@ -49,6 +51,7 @@ pub struct Running {
     heard: Arc<last_seen::Heard>,
     pumps: Vec<JoinHandle<()>>,
     work: JoinHandle<()>,
+    schedules: JoinHandle<()>,
     stop_work: CancellationToken,
 }
 
@@ -68,6 +71,8 @@ impl Running {
         if let Some(control) = control {
             control.shutdown(std::time::Duration::from_secs(5)).await;
         }
+        // Before their tools go, or runs would fail that can be taken up at the next start.
+        self.schedules.abort();
         self.stop_work.cancel();
         if let Err(error) = self.work.await {
             tracing::error!(%error, "the work of the swarm did not end well");

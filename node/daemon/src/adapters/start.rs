@@ -87,6 +87,8 @@ impl Running {
             git.as_ref(),
         )
         .map_err(|error| cannot("the native tools", &error, "report this as a bug"))?;
+        let scheduler = super::schedules::open(&base.store, &mind, &gateway, base.identity.did())
+            .map_err(|error| cannot("the schedules", &error, RESTORE))?;
         let plugins_seen = gateway.sight().await;
         gateway.discover().await;
         let mcp_servers =
@@ -147,6 +149,9 @@ impl Running {
             hive: hive.clone(),
             mind,
             mcp_servers,
+            scheduler,
+            activity: Arc::default(),
+            config_file: data_dir.join("config.toml"),
             gateway,
             market,
             gate,
@@ -160,7 +165,9 @@ impl Running {
         node.announce_twins()
             .await
             .map_err(|error| cannot("the twins", &error, "report this as a bug"))?;
+        pumps.push(tokio::spawn(node.activity.clone().count(&base.store)));
         Ok(Self {
+            schedules: tokio::spawn(node.scheduler.clone().drive()),
             node,
             hive,
             swarm,

@@ -158,6 +158,8 @@ every_command_runs! {
     guide_models: "docs/guide/models.md",
     guide_playbook: "docs/guide/playbook.md",
     guide_safety: "docs/guide/safety.md",
+    guide_schedules: "docs/guide/schedules.md",
+    guide_web: "docs/guide/web.md",
     guide_swarms: "docs/guide/swarms.md",
     guide_tasks: "docs/guide/tasks.md",
     guide_tools: "docs/guide/tools.md",

@@ -53,12 +53,14 @@ mod prototype;
 mod refusals;
 mod review;
 mod routes;
+mod schedules;
 mod sharing;
 mod shortlist;
 mod sleeping;
 mod standing;
 mod swarm;
 mod trust;
+mod web;
 mod work;
 
 /// Every file beside this one is part of the binary: a forgotten `mod` would silently drop tests.

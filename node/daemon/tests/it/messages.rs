@@ -138,15 +138,15 @@ async fn a_private_message_crosses_the_swarm_and_only_its_recipient_sees_it() {
         "msg_type": "https://didcomm.org/basicmessage/2.0/message",
         "body": {"content": "by a tool"}});
     let sent = call(&first, "didcomm_send_message", &alice, message.clone()).await;
-    assert_eq!(sent.ok()["result"]["status"], "delivered");
+    assert_eq!(sent.ok()["status"], "delivered");
     let other = first.twin().await;
     let refused = call(&first, "didcomm_send_message", &other, message).await;
     assert_eq!(refused.status, 403, "{}", refused.text());
     let own = call(&second, "didcomm_get_inbox", &bob, json!({"did": bob_did}))
         .await
         .ok();
-    let texts = own["result"]["messages"].as_array().unwrap();
-    assert_eq!((texts.len(), &own["result"]["did"]), (4, &json!(bob_did)));
+    let texts = own["messages"].as_array().unwrap();
+    assert_eq!((texts.len(), &own["did"]), (4, &json!(bob_did)));
     for foreign in [&alice_did, &"did:key:none".to_owned()] {
         let refused = call(&first, "didcomm_get_inbox", &other, json!({"did": foreign})).await;
         assert_eq!(refused.status, 403, "{}", refused.text());

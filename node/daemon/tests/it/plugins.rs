@@ -48,7 +48,7 @@ async fn a_plugin_is_installed_used_and_removed_and_each_outlives_a_restart() {
     let copy = home.data().join("plugins/text_stats");
     assert_eq!(plugin["path"], copy.to_str().unwrap());
     // The user may call it; a twin may not until it is told to.
-    assert_eq!(call(&node, None).await.ok()["result"]["words"], 3);
+    assert_eq!(call(&node, None).await.ok()["words"], 3);
     assert_eq!(call(&node, Some(&twin_id)).await.status, 403);
     home.json(&["tool", "allow", "text_stats", "--twin", &twin_id])
         .await;

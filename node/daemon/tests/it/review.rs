@@ -167,9 +167,9 @@ async fn the_mo_names_the_gate_that_refused_and_the_report_that_let_in() {
     );
     let delta = json!({"cases": [case],
         "counts": [{"target": case.id, "helpful": 1, "harmful": 0}]});
-    let poison = push(delta).await.ok()["result"]["cid"].clone();
+    let poison = push(delta).await.ok()["cid"].clone();
     let good = json!({"counts": [{"target": "tool:calculator", "helpful": 1, "harmful": 0}]});
-    let good = push(good).await.ok()["result"]["cid"].clone();
+    let good = push(good).await.ok()["cid"].clone();
     merged(&home, good.as_str().unwrap()).await;
     until("the poison to be refused", async || {
         let one = home

@@ -27,6 +27,24 @@ static MORE: LazyLock<Regex> =
 /// Parameters that can carry what was found.
 const MESSAGES: [&str; 6] = ["message", "text", "body", "content", "reason", "title"];
 
+/// The limit of a goal that has nothing to say unless it is passed: "Check the disk and tell me if it is above 80 %".
+#[must_use]
+pub fn reports_only_if(goal: &str) -> Option<Condition> {
+    let found = FORMS.iter().find_map(|form| form.captures(goal.trim()))?;
+    let [lead, when, act] =
+        ["lead", "when", "act"].map(|name| found.name(name).map_or("", |part| part.as_str()));
+    let only_looks = lead.is_empty()
+        || ["check", "monitor", "watch", "look"]
+            .iter()
+            .any(|verb| lead.to_lowercase().starts_with(verb));
+    Condition::parse(when).filter(|_| {
+        only_looks
+            && !is_hedged(goal)
+            && Condition::count(goal) == 1
+            && ![lead, when, act].iter().any(|part| MORE.is_match(part))
+    })
+}
+
 /// An act that depends on one limit.
 #[derive(Debug)]
 pub struct Conditional<'a> {

@@ -35,7 +35,7 @@ use self::{
 use crate::lexical::{term_set, terms};
 
 pub use self::{
-    conditional::Conditional,
+    conditional::{Conditional, reports_only_if},
     draft::{By, Drafted, Example, Fits, Knowledge, KnownCase, ToolInfo},
     meant::best,
     ordered::orders_reply,
@@ -264,7 +264,7 @@ fn able<'a>(goal: &str, slots: &Slots, tools: &'a [ToolInfo]) -> BTreeSet<&'a st
     tools.iter().filter(does).map(name).collect()
 }
 
-const CANNOT_FORGET: &str = "what a twin remembers cannot be taken back yet; `pagi memory list` shows \
+const CANNOT_FORGET: &str = "a goal does not erase memories, but the page Memory of `pagi ui` does; `pagi memory list` shows \
     what is kept, and a goal that begins with \"Don't remember\" is not kept at all";
 const HOW_TO_KEEP: &str = "to have something kept, say \"remember that \u{2026}\"";
 const NO_KEEPING: &str = "`remember`, which keeps a text, may not be called for this goal";
@@ -378,7 +378,8 @@ fn vocabulary(knowledge: &Knowledge<'_>) -> BTreeSet<String> {
 }
 
 /// Whether `goal` asks rather than tells; "could you …" tells.
-pub(crate) fn is_question(goal: &str) -> bool {
+#[must_use]
+pub fn is_question(goal: &str) -> bool {
     let lower = goal.trim().to_lowercase();
     let mut words = lower.split_whitespace();
     let (first, second) = (words.next().unwrap_or(""), words.next().unwrap_or(""));

@@ -117,6 +117,9 @@ impl PagiNode {
             "Playbook heads; more than 1 is a fork to be joined.",
             snapshot.heads.len() as f64,
         );
+        for (name, help, count) in self.activity.read() {
+            put(name, "counter", help, count as f64);
+        }
         let (boxes, letters, bytes) = self.keeper.held().await;
         put(
             "pagi_mail_boxes",

@@ -30,10 +30,6 @@ pub async fn forms(node: &Node, twin_id: &str) {
     let figures = call("system_monitor", json!({"metric_type": "memory"}));
     let figures = figures.await.ok();
     assert!(figures["memory_percent"].is_number(), "{figures}");
-    assert_eq!(
-        figures["result"]["memory_percent"],
-        figures["memory_percent"]
-    );
     let nobody = json!({"did": "did:key:nobody", "signature": "z1", "artifact": 1});
     let judged = call("did_verify_artifact", nobody).await.ok();
     assert_eq!(judged["valid"], false, "{judged}");

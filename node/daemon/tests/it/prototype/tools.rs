@@ -124,11 +124,7 @@ pub async fn tools(node: &Node, twin_id: &str) {
 
     let call = json!({"twin_id": twin_id, "parameters": {"unit": "kelvin"}});
     let result = node.post("/execute/greenhouse", call).await;
-    assert_eq!(
-        (&result["tool"], &result["status"]),
-        (&json!("greenhouse"), &json!("ok"))
-    );
-    assert_eq!(result["result"]["unit"], "kelvin");
+    assert_eq!(result["unit"], "kelvin");
     assert_eq!(
         server.called.recv().await.unwrap(),
         json!({"unit": "kelvin"})

@@ -1,0 +1,60 @@
+//! The files of the web interface, and its login. They hold nothing of the user's, so they need no token.
+
+use axum::{
+    Json,
+    extract::State,
+    http::header,
+    routing::{MethodRouter, get, post},
+};
+use serde_json::{Value, json};
+
+use crate::{extract::JsonObject, failure::Failure, routes::Api};
+
+/// Nothing from elsewhere runs in the page, and no other page can frame its buttons.
+const POLICY: &str =
+    "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+macro_rules! files {
+    ($($name:literal)*) => { [$((concat!("/ui/", $name), include_str!(concat!("../web/", $name)))),*] };
+}
+
+pub(crate) fn routes() -> impl Iterator<Item = (&'static str, MethodRouter<Api>)> {
+    let files = files!("style.css" "icon.svg" "app.js" "api.js" "dom.js" "talk.js" "approvals.js" "schedules.js"
+        "memory.js" "tools.js" "swarm.js" "playbook.js" "messages.js" "settings.js" "usage.js");
+    let files = files
+        .into_iter()
+        .chain([("/", include_str!("../web/index.html"))]);
+    files
+        .map(|(path, text)| {
+            let kind = match path.rsplit('.').next() {
+                Some("css") => "text/css",
+                Some("js") => "text/javascript",
+                Some("svg") => "image/svg+xml",
+                _ => "text/html; charset=utf-8",
+            };
+            (
+                path,
+                get((
+                    [
+                        (header::CONTENT_TYPE, kind),
+                        (header::CONTENT_SECURITY_POLICY, POLICY),
+                    ],
+                    text,
+                )),
+            )
+        })
+        .chain([("/ui/session", post(session))])
+}
+
+#[derive(serde::Deserialize, serde::Serialize)]
+struct Code {
+    code: String,
+}
+
+async fn session(
+    State(api): State<Api>,
+    JsonObject(Code { code }): JsonObject<Code>,
+) -> Result<Json<Value>, Failure> {
+    let token = api.sessions.redeem(&code, std::time::Instant::now())?;
+    Ok(Json(json!({"token": token.expose()})))
+}

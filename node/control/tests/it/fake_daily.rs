@@ -1,0 +1,44 @@
+//! Schedules and settings of the node in memory.
+
+use async_trait::async_trait;
+use pagi_api::{ApiError, daily::*, schedules::*};
+
+use crate::fake_node::FakeNode;
+
+#[async_trait]
+impl Daily for FakeNode {
+    fn schedules(&self) -> &dyn Schedules {
+        self
+    }
+    async fn stop_goals(&self, _: &str) -> Result<(), ApiError> {
+        Ok(())
+    }
+    async fn forget(&self, _: &str, _: &str) -> Result<(), ApiError> {
+        Ok(())
+    }
+    async fn settings(&self) -> Result<Settings, ApiError> {
+        Ok(Default::default())
+    }
+    async fn usage(&self) -> Result<Vec<Usage>, ApiError> {
+        Ok(Default::default())
+    }
+}
+
+#[async_trait]
+impl Schedules for FakeNode {
+    async fn list(&self) -> Result<Vec<Schedule>, ApiError> {
+        Ok(Default::default())
+    }
+    async fn add(&self, _: NewSchedule) -> Result<Schedule, ApiError> {
+        Ok(Default::default())
+    }
+    async fn set_paused(&self, _: u64, _: bool) -> Result<Schedule, ApiError> {
+        Ok(Default::default())
+    }
+    async fn remove(&self, _: u64) -> Result<Schedule, ApiError> {
+        Ok(Default::default())
+    }
+    async fn runs(&self, _: Option<u64>, _: usize) -> Result<Vec<Run>, ApiError> {
+        Ok(Default::default())
+    }
+}

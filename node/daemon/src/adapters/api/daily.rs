@@ -1,0 +1,46 @@
+//! Looking after the node day by day.
+
+use pagi_api::{ApiError, Thing, daily::*, schedules::Schedules};
+use pagi_store::Batch;
+
+use super::PagiNode;
+
+#[async_trait::async_trait]
+impl Daily for PagiNode {
+    fn schedules(&self) -> &dyn Schedules {
+        &*self.scheduler
+    }
+
+    async fn stop_goals(&self, twin_id: &str) -> Result<(), ApiError> {
+        Ok(self.mind.stop_goals(twin_id)?)
+    }
+
+    async fn forget(&self, twin_id: &str, id: &str) -> Result<(), ApiError> {
+        self.mind.twin(twin_id)?;
+        let entry = self
+            .store
+            .memories(twin_id, None, true)?
+            .into_iter()
+            .find(|entry| entry.id == id);
+        let entry = entry.ok_or_else(|| ApiError::NotFound {
+            what: Thing::Memory,
+            id: format!("{id:.64}"),
+        })?;
+        self.store.write(Batch::new().forget(entry)).await?;
+        Ok(())
+    }
+
+    async fn settings(&self) -> Result<Settings, ApiError> {
+        let toml = tokio::fs::read_to_string(&self.config_file)
+            .await
+            .map_err(ApiError::internal)?;
+        Ok(Settings {
+            path: self.config_file.display().to_string(),
+            toml,
+        })
+    }
+
+    async fn usage(&self) -> Result<Vec<Usage>, ApiError> {
+        Ok(self.mind.usage()?)
+    }
+}

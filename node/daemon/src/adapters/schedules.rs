@@ -1,0 +1,146 @@
+//! The mind, the mail and the web as schedules need them, and the tool that makes a schedule.
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use pagi_api::{ApiError, schedules::*};
+use pagi_gateway::api_error;
+use pagi_messages::Did;
+use pagi_plugin_host::Web;
+use pagi_schedule::{Host, Scheduler};
+use pagi_store::{Batch, Store};
+use pagi_twin::{Mind, ports::SCHEDULE_GOAL};
+use serde_json::json;
+
+use super::{
+    Gateway,
+    node_tools::{Native, WRITES, failed, native, read},
+};
+
+const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(20);
+
+struct Rooms {
+    mind: Mind,
+    web: Web,
+    node: Did,
+}
+
+pub(super) fn open(
+    store: &Store,
+    mind: &Mind,
+    gateway: &Gateway,
+    node: &Did,
+) -> Result<Arc<Scheduler>, ApiError> {
+    let rooms = Rooms {
+        mind: mind.clone(),
+        web: gateway.host().web().clone(),
+        node: node.clone(),
+    };
+    let scheduler = Scheduler::open(store.clone(), Arc::new(rooms))?;
+    gateway
+        .host()
+        .register_native(Arc::new(schedule_goal(scheduler.clone())))
+        .map_err(api_error)?;
+    Ok(scheduler)
+}
+
+fn schedule_goal(scheduler: Arc<Scheduler>) -> Native {
+    native(
+        SCHEDULE_GOAL,
+        "Schedules a reminder or a goal for later, once or again and again",
+        json!({"type": "object", "required": ["when", "goal"], "additionalProperties": false, "properties": {
+            "when": {"type": "string", "description": "in 2 hours, tomorrow at 9, every Monday at 8:30, 2027-03-01 14:00, or cron"},
+            "goal": {"type": "string", "description": "what to do then, or: Remind me to …"}}}),
+        WRITES,
+        move |caller, parameters| {
+            let scheduler = scheduler.clone();
+            async move {
+                let spec = NewSchedule {
+                    twin_id: caller.twin_id.unwrap_or_default(),
+                    ..read(parameters)?
+                };
+                // A goal that is stopped must not leave the schedule half added.
+                let made = tokio::spawn(async move { scheduler.add(spec).await })
+                    .await
+                    .map_err(failed)?
+                    .map_err(failed)?;
+                Ok(
+                    json!({"text": pagi_cli::schedule::added(&made), "id": made.id, "next": made.next}),
+                )
+            }
+        },
+    )
+}
+
+#[async_trait]
+impl Host for Rooms {
+    async fn check(&self, spec: &mut NewSchedule) -> Result<(), ApiError> {
+        if spec.twin_id.is_empty() {
+            let oldest = self
+                .mind
+                .twins()?
+                .into_iter()
+                .min_by_key(|twin| (!twin.is_active(), twin.created_at.clone()));
+            spec.twin_id = oldest
+                .ok_or_else(|| {
+                    ApiError::invalid("there is no twin to run it; `pagi twin create` makes one")
+                })?
+                .twin_id;
+        }
+        if let Some(url) = &spec.webhook {
+            self.web.client_for(url).map_err(api_error)?;
+        }
+        self.mind.check_scheduled(spec).await?;
+        self.messages(spec, &Run::default()).map(drop)
+    }
+
+    async fn run(&self, spec: &NewSchedule) -> (RunStatus, String) {
+        self.mind.run_scheduled(spec).await
+    }
+
+    fn may_act(&self) -> bool {
+        self.mind.schedules_may_act()
+    }
+
+    fn messages(&self, spec: &NewSchedule, run: &Run) -> Result<Batch, ApiError> {
+        let text = format!(
+            "{}\n(schedule {}, run {})",
+            run.output, run.schedule_id, run.id
+        );
+        Ok(self
+            .mind
+            .result_messages(&spec.twin_id, spec.to_did.as_deref(), &text)?)
+    }
+
+    fn notify(&self, run: &Run) {
+        self.mind.wake_outbox();
+        let notice = json!({"title": format!("{:.80}", run.goal), "body": format!("{:.400}", run.output.replace('<', "‹"))});
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) = pagi_twin::actuator::notify(&notice) {
+                tracing::debug!(%error, "a result was not shown on the desktop");
+            }
+        });
+    }
+
+    async fn post(&self, url: &str, run: &Run) -> Result<(), ApiError> {
+        let request = self
+            .web
+            .client_for(url)
+            .map_err(api_error)?
+            .post(url)
+            .timeout(WEBHOOK_TIMEOUT)
+            .header("idempotency-key", format!("\"{}/{}\"", self.node, run.id));
+        match request.json(run).send().await {
+            Ok(answer) if answer.status().is_success() => Ok(()),
+            Ok(answer) => Err(ApiError::Upstream(format!(
+                "the web hook answered {}",
+                answer.status()
+            ))),
+            // The address of a web hook is often its password.
+            Err(error) => Err(ApiError::Upstream(format!(
+                "the web hook was not reached: {}",
+                error.without_url()
+            ))),
+        }
+    }
+}

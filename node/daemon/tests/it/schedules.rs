@@ -1,0 +1,130 @@
+//! Goals that run by themselves.
+
+use serde_json::{Value, json};
+
+use crate::{
+    approvals::node,
+    model_server::{ModelServer, Reply, call},
+    node::{Home, Node},
+    tool_server::ToolServer,
+    wait::until,
+};
+
+async fn result(node: &Node, schedule: &Value) -> Value {
+    until("a result", async || {
+        let run = node
+            .get(&format!("/schedules/runs?schedule={}", schedule["id"]))
+            .await[0]
+            .clone();
+        if run.is_null() || run["status"] == "running" {
+            Err(run.to_string())
+        } else {
+            Ok(run)
+        }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn orders_for_later_become_schedules_and_statements_do_not() {
+    let home = Home::new();
+    let node = home.start().await;
+    let twin = node.twin().await;
+    for goal in [
+        "Remind me tomorrow at 9 to call Anna",
+        "every Monday check the disk and tell me if it is above 80%",
+        "Every Monday I swim",
+        "Tomorrow is my birthday",
+        "On Monday, what do I have?",
+    ] {
+        node.ask(&twin, goal).await;
+    }
+    let all = home.json(&["schedule", "list"]).await;
+    let whens: Vec<&Value> = all
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|one| &one["when"])
+        .collect();
+    assert_eq!(whens, ["tomorrow at 9", "every Monday"]);
+    for (goal, status) in [
+        ("check the disk and tell me if it is above 100%", "quiet"),
+        ("check the disk and tell me if it is above 0%", "completed"),
+        (
+            &format!("Send a message to {}: hi", node.ready.did),
+            "waiting",
+        ),
+    ] {
+        let run = result(
+            &node,
+            &home.json(&["schedule", "add", "in 1 second", goal]).await,
+        )
+        .await;
+        assert_eq!(run["status"], status, "{run}");
+    }
+}
+
+#[tokio::test]
+async fn what_happened_while_the_node_was_off_is_delivered_everywhere() {
+    let (home, folder, mut hook) = (
+        Home::new(),
+        tempfile::tempdir().unwrap(),
+        ToolServer::start().await,
+    );
+    let node = home.start().await;
+    let (own, other) = (
+        node.post("/twins", json!({})).await,
+        node.post("/twins", json!({})).await,
+    );
+    let spec = json!({"when": format!("on change in {}", folder.path().display()), "goal": "Calculate 6 * 7",
+        "twin_id": own["twin_id"], "to_did": other["did"], "webhook": format!("{}/greenhouse", hook.url)});
+    let by_folder = node.post("/schedules", spec).await;
+    node.kill().await;
+    std::fs::write(folder.path().join("new"), "").unwrap();
+    let node = home.start().await;
+    assert_eq!(
+        result(&node, &by_folder).await,
+        hook.called.recv().await.unwrap()
+    );
+    for twin in [own, other] {
+        until("one message", async || {
+            let inbox = node
+                .tool("didcomm_get_inbox", json!({"did": twin["did"]}))
+                .await;
+            (inbox["messages"].as_array().unwrap().len() == 1)
+                .then_some(())
+                .ok_or_else(|| inbox.to_string())
+        })
+        .await;
+    }
+    let by_event = node
+        .post(
+            "/schedules",
+            json!({"when": "on door.opened", "goal": "Remind me to close it"}),
+        )
+        .await;
+    node.post("/publish", json!({"event_type": "door.opened"}))
+        .await;
+    assert_eq!(result(&node, &by_event).await["status"], "completed");
+}
+
+#[tokio::test]
+async fn a_model_that_never_finishes_is_held_to_the_budget() {
+    let (home, mut model) = (
+        Home::new(),
+        ModelServer::start(|_| Reply::Stream(call("a", "clock", "{}"))).await,
+    );
+    let node = node(&home, &model).await;
+    node.twin().await;
+    for (budget, requests) in [(json!({"tokens": 10}), 0), (json!({"calls": 1}), 2)] {
+        let made = node
+            .post(
+                "/schedules",
+                json!({"when": "in 1 second", "goal": "Think", "budget": budget}),
+            )
+            .await;
+        assert_eq!(result(&node, &made).await["status"], "failed");
+        assert_eq!(model.asked().len(), requests);
+    }
+    assert!(node.get("/usage").await[0]["tokens"].as_u64() > Some(100));
+}

@@ -1,0 +1,300 @@
+//! Reads when something is to happen. Pure. Every word must be understood: a guess would run at the wrong time.
+
+use std::sync::LazyLock;
+
+use jiff::{
+    Span, Timestamp, ZonedDateTime,
+    civil::{Date, DateTime, Time},
+};
+use pagi_messages::EventType;
+use regex::Regex;
+
+use crate::trigger::Trigger;
+
+/// Why words name no time to run at.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub(crate) enum WhenError {
+    #[error(
+        "is not understood; try \"in 2 hours\", \"tomorrow at 9\", \"every weekday at 9:00\", \"0 9 * * 1\" or \"on EVENT_TYPE\""
+    )]
+    Unreadable,
+    #[error("has passed, or never comes")]
+    Never,
+    #[error("is an event that runs cause themselves, so it would never stop")]
+    Loop,
+}
+
+/// In the order of cron, from 0.
+const WEEKDAYS: [&str; 7] = [
+    "sunday",
+    "monday",
+    "tuesday",
+    "wednesday",
+    "thursday",
+    "friday",
+    "saturday",
+];
+/// Parts of the day, each with the hour it means by itself.
+const DAY_PARTS: [(&str, i8); 4] = [
+    ("morning", 9),
+    ("afternoon", 15),
+    ("evening", 18),
+    ("night", 21),
+];
+const DEFAULT_HOUR: i8 = 9;
+const NUMBERS: [&str; 12] = [
+    "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten", "eleven",
+    "twelve",
+];
+/// No time is longer in words.
+const MAX_WORDS: usize = 12;
+
+#[allow(
+    clippy::expect_used,
+    reason = "the patterns are literals, compiled in tests"
+)]
+fn pattern(text: &str) -> Regex {
+    Regex::new(text).expect("a literal pattern compiles")
+}
+
+static CLOCK: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"\bat (\d{1,2})(?:[:.](\d\d))? ?(am|pm|o'clock)?\b"));
+static REMIND: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(r"(?is)^\s*(?:(?:please|(?:can|could|would|will) you)\s+)*remind (?:me|us)\b[\s:]*(.+)")
+});
+
+/// The trigger that `when` names at `now`.
+pub(crate) fn parse(when: &str, now: &ZonedDateTime) -> Result<Trigger, WhenError> {
+    let when = when.trim();
+    if let Some(folder) = when.strip_prefix("on change in ") {
+        return Ok(Trigger::Folder(folder.into()));
+    }
+    if let Some(trigger) = in_words(when, now).or_else(|| in_figures(when, now)) {
+        return trigger
+            .next(now.timestamp().as_second(), now.time_zone())
+            .map(|_| trigger)
+            .ok_or(WhenError::Never);
+    }
+    use EventType::*;
+    match when
+        .strip_prefix("on ")
+        .and_then(|name| name.parse().ok())
+        .ok_or(WhenError::Unreadable)?
+    {
+        GoalReceived
+        | WorkingMemoryAppended
+        | ContextBuilt
+        | InferenceRequested
+        | InferenceCompleted
+        | PlanGenerated
+        | ToolExecuted
+        | ActionRequested
+        | EthicsRefused
+        | ScheduleRan => Err(WhenError::Loop),
+        kind => Ok(Trigger::Event(kind)),
+    }
+}
+
+/// A cron line, or a date and time as in ISO 8601.
+fn in_figures(when: &str, now: &ZonedDateTime) -> Option<Trigger> {
+    let fields: Vec<&str> = when.split_whitespace().collect();
+    if (fields.len() == 5 || when.starts_with('@')) && when.parse::<croner::Cron>().is_ok() {
+        return Some(Trigger::Cron(fields.join(" ")));
+    }
+    let at = when
+        .parse::<Timestamp>()
+        .or_else(|_| now.time_zone().to_timestamp(when.parse::<DateTime>()?));
+    Some(Trigger::Once(at.ok()?.as_second()))
+}
+
+fn in_words(when: &str, now: &ZonedDateTime) -> Option<Trigger> {
+    let mut text = when.to_lowercase();
+    for (word, same) in [
+        (",", " "),
+        ("each ", "every "),
+        ("hourly", "every hour"),
+        ("daily", "every day"),
+        ("at noon", "at 12pm"),
+        ("at midnight", "at 12am"),
+        ("tonight", "today night"),
+        ("half an hour", "30 minutes"),
+        (" in the ", " "),
+    ] {
+        text = text.replace(word, same);
+    }
+    let rest = CLOCK.replace(&text, "");
+    let mut words: Vec<&str> = rest.split_whitespace().collect();
+    let part = DAY_PARTS
+        .into_iter()
+        .find(|(name, _)| words.last() == Some(name))
+        .map(|(_, hour)| hour);
+    words.pop_if(|_| part.is_some());
+    let time = match CLOCK.captures(&text) {
+        Some(found) => Some(clock(&found, part)?),
+        None => part.and_then(|hour| Time::new(hour, 0, 0, 0).ok()),
+    };
+    match words.as_slice() {
+        ["every", days @ ..] => repeating(days, time, now),
+        days => once(days, time, now).map(|at| Trigger::Once(at.as_second())),
+    }
+}
+
+/// The time of day. `part` is the hour of a part of the day that was named with it.
+fn clock(found: &regex::Captures<'_>, part: Option<i8>) -> Option<Time> {
+    let field = |at| found.get(at).map(|one| one.as_str());
+    let hour = match (field(1)?.parse::<i8>().ok()?, field(3)) {
+        (13.., Some("am" | "pm")) => return None,
+        (hour, Some("am")) => hour % 12,
+        (hour, Some("pm")) => hour % 12 + 12,
+        // "At 2 in the night" is not 14:00.
+        (hour @ (0..=5 | 12), _) if part > Some(18) => hour % 12,
+        (hour @ ..12, _) if part > Some(12) => hour + 12,
+        (hour, _) => hour,
+    };
+    Time::new(hour, field(2).unwrap_or("0").parse().ok()?, 0, 0).ok()
+}
+
+fn weekday(word: &str) -> Option<usize> {
+    WEEKDAYS
+        .iter()
+        .position(|day| *day == word.trim_end_matches('s') || day[..3] == *word)
+}
+
+/// "2 hours", "an hour and ten minutes", "hour".
+fn span(words: &[&str]) -> Option<Span> {
+    let figure = |word: &&str| match NUMBERS.iter().position(|number| number == word) {
+        Some(at) => (at + 1).to_string(),
+        None if ["a", "an"].contains(word) => "1".to_owned(),
+        None => (*word).to_owned(),
+    };
+    let text = words
+        .iter()
+        .map(figure)
+        .collect::<Vec<_>>()
+        .join(" ")
+        .replace(" and ", " ");
+    text.parse::<Span>()
+        .or_else(|_| format!("1 {text}").parse())
+        .ok()
+        .filter(|span| span.is_positive())
+}
+
+fn repeating(words: &[&str], time: Option<Time>, now: &ZonedDateTime) -> Option<Trigger> {
+    let (days, weekdays): (String, String) = match words {
+        [] if time.is_some() => ("*".into(), "*".into()),
+        ["day"] => ("*".into(), "*".into()),
+        ["weekday" | "workday"] => ("*".into(), "1-5".into()),
+        ["weekend"] => ("*".into(), "0,6".into()),
+        ["week"] => (
+            "*".into(),
+            now.weekday().to_sunday_zero_offset().to_string(),
+        ),
+        ["month"] => ("1".into(), "*".into()),
+        ["month", "on", "the", "last", "day"] => ("L".into(), "*".into()),
+        ["month", "on", "the", day] => (
+            day.trim_end_matches(char::is_alphabetic)
+                .parse::<u8>()
+                .ok()?
+                .to_string(),
+            "*".into(),
+        ),
+        [.., last] if weekday(last).is_some() => {
+            let named = words
+                .iter()
+                .filter(|word| !["and", "week", "on"].contains(word))
+                .map(|word| Some(weekday(word)?.to_string()));
+            ("*".into(), named.collect::<Option<Vec<_>>>()?.join(","))
+        }
+        _ => {
+            let seconds = span(words)?
+                .to_duration(jiff::SpanRelativeTo::days_are_24_hours())
+                .ok()?
+                .as_secs();
+            return (time.is_none() && seconds > 0).then(|| Trigger::Interval {
+                start: now.timestamp().as_second(),
+                seconds,
+            });
+        }
+    };
+    let (minute, hour) = time.map_or((0, DEFAULT_HOUR), |time| (time.minute(), time.hour()));
+    Some(Trigger::Cron(format!(
+        "{minute} {hour} {days} * {weekdays}"
+    )))
+}
+
+fn once(words: &[&str], time: Option<Time>, now: &ZonedDateTime) -> Option<Timestamp> {
+    let of_day = time.unwrap_or(Time::constant(DEFAULT_HOUR, 0, 0, 0));
+    let (today, tomorrow) = (now.date(), now.date().tomorrow().ok()?);
+    let soonest = if of_day > now.time() { today } else { tomorrow };
+    let first = |from: Date, day: usize| {
+        std::iter::successors(Some(from), |date| date.tomorrow().ok())
+            .find(|date| date.weekday().to_sunday_zero_offset() as usize == day)
+    };
+    let date = match words {
+        [] if time.is_some() => soonest,
+        ["today" | "this"] if time.is_some() => today,
+        ["tomorrow"] => tomorrow,
+        ["the", "day", "after", "tomorrow"] => tomorrow.tomorrow().ok()?,
+        ["in", length @ ..] => {
+            let then = now.checked_add(span(length)?).ok()?;
+            if time.is_none() {
+                return Some(then.timestamp());
+            }
+            then.date()
+        }
+        ["next", day] => first(tomorrow, weekday(day)?)?,
+        ["on" | "this", day] | [day] => match weekday(day) {
+            Some(day) => first(soonest, day)?,
+            None => Date::strptime("%Y-%m-%d", day).ok()?,
+        },
+        _ => return None,
+    };
+    now.time_zone().to_timestamp(date.to_datetime(of_day)).ok()
+}
+
+/// What a goal such as "Remind me to call Anna" is to remind of.
+pub(crate) fn reminder(goal: &str) -> Option<&str> {
+    let text = REMIND.captures(goal)?.get(1)?.as_str();
+    Some(without_lead(text).unwrap_or(text))
+}
+
+fn without_lead(text: &str) -> Option<&str> {
+    ["to ", "that ", "about ", "of "]
+        .iter()
+        .find_map(|lead| text.strip_prefix(lead))
+}
+
+/// Splits a goal for later into when and what: "Remind me tomorrow at 9 to call Anna", "Every Monday check the disk".
+/// `is_order` tells an order from a statement such as "Every Monday I swim".
+#[must_use]
+pub fn split_goal(goal: &str, is_order: impl Fn(&str) -> bool) -> Option<(String, String)> {
+    let now = ZonedDateTime::now();
+    let reminded = REMIND.captures(goal).and_then(|found| found.get(1));
+    let words: Vec<&str> = reminded
+        .map_or(goal, |text| text.as_str())
+        .split_whitespace()
+        .collect();
+    // A reminder may have its time before the matter, after it, or in part each.
+    let (heads, tails) = (
+        0..=MAX_WORDS,
+        0..=if reminded.is_some() { MAX_WORDS } else { 0 },
+    );
+    let cuts = heads
+        .rev()
+        .flat_map(|head| tails.clone().rev().map(move |tail| (head, tail)));
+    cuts.filter(|(head, tail)| head + tail < words.len())
+        .find_map(|(head, tail)| {
+            let end = words.len() - tail;
+            let when = [&words[..head], &words[end..]].concat().join(" ");
+            let (when, what) = (
+                when.trim_end_matches([',', ':', '.', '!', '?']),
+                words[head..end].join(" "),
+            );
+            in_words(when, &now)?;
+            let what = match reminded {
+                Some(_) => without_lead(&what).map(|_| format!("Remind me {what}"))?,
+                None => (is_order(&what) || reminder(&what).is_some()).then_some(what)?,
+            };
+            Some((when.to_owned(), what))
+        })
+}

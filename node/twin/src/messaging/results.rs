@@ -1,0 +1,69 @@
+//! Results of schedules as messages. The caller writes them, in one transaction with the end of the run.
+
+use pagi_api::{messages::Protection, now_ms, now_text};
+use pagi_didcomm::{BasicMessage, Headers};
+use pagi_messages::Did;
+use pagi_store::{AuditRecord, Batch, InboxMessage};
+use uuid::Uuid;
+
+use super::{LIFE_S, packing, queued, seal};
+use crate::{Mind, TwinError};
+
+impl Mind {
+    /// The writes that put `text` into a twin's own inbox and, for `to`, into its outbox. [`Mind::wake_outbox`] follows them.
+    ///
+    /// # Errors
+    /// [`TwinError::UnknownTwin`], [`TwinError::Invalid`] where `to` is no DID, [`TwinError::Stopped`].
+    pub fn result_messages(
+        &self,
+        twin_id: &str,
+        to: Option<&str>,
+        text: &str,
+    ) -> Result<Batch, TwinError> {
+        let twin = self.require(twin_id)?;
+        let identity = self.inner.keys.twin(twin_id, &twin.did)?;
+        let now_s = now_ms() / 1000;
+        let message = |to: &Did| {
+            BasicMessage::message(
+                Headers::new(Uuid::new_v4().to_string(), identity.did(), to, now_s)
+                    .expires_at(now_s + LIFE_S),
+                text,
+                None,
+            )
+        };
+        let own = message(identity.did());
+        let own = InboxMessage {
+            seq: 0,
+            thid: own.id.clone(),
+            id: own.id,
+            twin_id: twin_id.to_owned(),
+            from: Some(twin.did.clone()),
+            msg_type: own.type_,
+            body: own.body.into(),
+            attachments: Vec::new(),
+            received_at: now_text(),
+            read: false,
+        };
+        let batch = Batch::new().receive(own, now_s, now_s);
+        let Some(to) = to.filter(|to| *to != twin.did) else {
+            return Ok(batch);
+        };
+        self.going(&twin)?;
+        let to = self.current_did(
+            &to.parse()
+                .map_err(|error| TwinError::Invalid(format!("to_did: {error}")))?,
+        )?;
+        let message = message(&to);
+        let packed = seal(&message, packing(Protection::default()), &identity, &to)?;
+        let audit =
+            AuditRecord::new(now_text(), twin_id, "message_sent", "allowed").about(to.as_str());
+        Ok(batch
+            .outgoing(queued(&message, twin_id, &to, packed))
+            .audit(audit))
+    }
+
+    /// Has the outbox look for messages that are due.
+    pub fn wake_outbox(&self) {
+        self.inner.outbox.notify_one();
+    }
+}

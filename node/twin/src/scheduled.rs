@@ -1,0 +1,115 @@
+//! Goals for later: how they become schedules, and how they run when nobody watches.
+
+use pagi_api::{
+    approvals::Origin,
+    goal::{GoalRequest, GoalStatus, Interaction, StepKind},
+    schedules::{NewSchedule, RunStatus},
+};
+use serde_json::{Value, json};
+
+use crate::{
+    Mind, Mode, TwinError,
+    executive::{Outcome, Stop},
+    planner::{
+        self,
+        answer::{Judged, words},
+        condition::relevant,
+    },
+    ports::{Adopted, SCHEDULE_GOAL},
+    trace::Trace,
+};
+
+/// Whether the goal wants to hear only of a reading beyond a limit, and there was none.
+fn is_quiet(done: &Interaction) -> bool {
+    let Some(condition) = planner::reports_only_if(&done.goal) else {
+        return false;
+    };
+    let results = done
+        .steps
+        .iter()
+        .filter(|step| step.kind == StepKind::Tool && step.name != planner::RECALL);
+    results
+        .flat_map(|step| relevant(&step.output, &condition, &done.goal))
+        .map(|figure| condition.holds(figure.value))
+        .max()
+        == Some(false)
+}
+
+impl Mind {
+    /// The parameters of the schedule that a goal orders, if it orders one.
+    pub(crate) fn ordered_schedule(&self, trace: &Trace) -> Option<Value> {
+        let (when, goal) = self
+            .inner
+            .tools
+            .split_for_later(&trace.goal)
+            .filter(|_| trace.may_call(SCHEDULE_GOAL))?;
+        Some(json!({"when": when, "goal": goal}))
+    }
+
+    pub(crate) async fn make_schedule(
+        &self,
+        trace: &mut Trace,
+        playbook: &Adopted,
+        parameters: Value,
+    ) -> Result<Outcome, Stop> {
+        let (reached, output) = match self
+            .call_tool(trace, playbook, SCHEDULE_GOAL, parameters)
+            .await?
+        {
+            Ok(made) => (true, words(&made).unwrap_or_default()),
+            Err(failure) => (false, format!("Not scheduled: {failure}.")),
+        };
+        Ok(Outcome {
+            whole: false,
+            ..Outcome::planned(Judged {
+                reached,
+                output,
+                contributed: Vec::new(),
+            })
+        })
+    }
+
+    /// Checks that a schedule's goal could run.
+    ///
+    /// # Errors
+    /// [`TwinError::UnknownTwin`], [`TwinError::Invalid`], [`TwinError::Unethical`].
+    pub async fn check_scheduled(&self, spec: &NewSchedule) -> Result<(), TwinError> {
+        self.require(&spec.twin_id)?;
+        crate::twins::check_goal(&spec.goal)?;
+        self.judge_goal(Some(&spec.twin_id), &spec.goal).await
+    }
+
+    /// Runs a schedule's goal. It leaves no memories and teaches nothing, since it comes again and again.
+    pub async fn run_scheduled(&self, spec: &NewSchedule) -> (RunStatus, String) {
+        let request = GoalRequest {
+            origin: Origin::Schedule,
+            budget: Some(spec.budget),
+            ..GoalRequest::new(&spec.goal)
+        };
+        let done = match self.interact(&spec.twin_id, request, None).await {
+            Ok(done) => done,
+            Err(error) => return (RunStatus::Failed, error.to_string()),
+        };
+        match done.status {
+            _ if !done.approvals.is_empty() => (
+                RunStatus::Waiting,
+                format!("{}\n`pagi approvals` shows what waits.", done.output),
+            ),
+            GoalStatus::Completed if is_quiet(&done) => (RunStatus::Quiet, done.output),
+            GoalStatus::Completed => (RunStatus::Completed, done.output),
+            GoalStatus::Failed | GoalStatus::Refused => (RunStatus::Failed, done.output),
+        }
+    }
+
+    /// Whether the mode or a rule lets scheduled goals act without asking.
+    #[must_use]
+    pub fn schedules_may_act(&self) -> bool {
+        let Ok(rules) = self.rules() else {
+            return true;
+        };
+        self.inner.config.permission == Mode::Auto
+            || rules.iter().any(|(_, rule)| {
+                rule.allowed && matches!(rule.origin, None | Some(Origin::Schedule))
+            })
+    }
+}
