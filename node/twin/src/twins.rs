@@ -213,7 +213,7 @@ impl Mind {
         }
         let mut entries = self.searched(twin_id)?;
         // The goal that asks was itself remembered a moment ago: it is no finding.
-        let asks = |entry: &MemoryEntry| entry.role == Role::User && entry.content.contains(query);
+        let asks = |entry: &MemoryEntry| entry.is_goal && entry.content.contains(query);
         if entries.first().is_some_and(asks) {
             entries.remove(0);
         }
