@@ -18,7 +18,7 @@ const { PAGI, CHROMIUM, CPU_SECONDS = 24 } = process.env;
 const PAGES = ['talk', 'approvals', 'schedules', 'messages', 'memory', 'tools', 'swarm', 'playbook', 'usage', 'settings'];
 const ALERT = 'If memory usage is above 0%, send an alert';
 const MARKUP = '<img src=x onerror="document.title=1"><b>Hello</b>';
-const [DESK, PHONE] = [{ width: 1200, height: 800 }, { width: 375, height: 740 }];
+const [DESK, PHONE] = [{ width: 1200, height: 840 }, { width: 375, height: 740 }];
 const scratch = mkdtempSync(join(tmpdir(), 'pagi-web-'));
 const [children, faults, alerts, assets] = [[], [], [], new Set(['/ui/icon.svg'])];
 // The user's own node and model stay out of this.

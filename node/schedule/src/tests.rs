@@ -50,6 +50,8 @@ fn words_name_times() {
         ("tomorrow at 9", "01-16T09:00"), ("at 9", "01-16T09:00"), ("at 5:30 pm", "01-15T17:30"),
         ("tonight at 8", "01-15T20:00"), ("Tomorrow evening", "01-16T18:00"), ("on Monday", "01-18T09:00"),
         ("next friday at noon", "01-22T12:00"), ("2027-02-01 08:15", "02-01T08:15"), ("2027-02-01T08:15Z", "02-01T09:15"),
+        ("on January 3rd", "01-03T09:00"), ("3 feb at 3", "02-03T15:00"), ("tomorrow 9am", "01-16T09:00"),
+        ("tonight at 1", "01-16T01:00"), ("2027-02-01 08:15:30", "02-01T08:15"),
         ("every weekday at 9:00", "01-18T09:00 01-19T09:00 01-20T09:00"),
         ("every Monday and Thursday at 7pm", "01-18T19:00 01-21T19:00 01-25T19:00"),
         ("every night at 2", "01-16T02:00 01-17T02:00 01-18T02:00"),
@@ -83,8 +85,11 @@ fn goals_for_later_are_split_and_others_are_not() {
         assert_eq!(split(goal).unwrap(), "tomorrow at 9|Remind me to call Anna");
     }
     assert_eq!(split("every Monday, check the disk").unwrap(), "every Monday|check the disk");
-    for goal in ["Every Monday I swim", "Remind me what I do every Monday", "Don't remind me tomorrow to call", "check the disk"] {
-        assert_eq!(split(goal), None);
+    assert_eq!(split("check the disk every hour").unwrap(), "every hour|check the disk");
+    assert_eq!(split("Remind me in 5 minutes to book at 8").unwrap(), "in 5 minutes|Remind me to book at 8");
+    for goal in ["Remind me to stretch every other day at 9", "Remind me to rest at 8am and 8pm", "Remind me to enjoy the sun",
+        "Morning, check the disk", "Every Monday I swim", "Remind me what I do every Monday", "Don't remind me tomorrow to call", "check the disk"] {
+        assert_eq!(split(goal), None, "{goal}");
     }
 }
 

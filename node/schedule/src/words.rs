@@ -59,8 +59,18 @@ fn pattern(text: &str) -> Regex {
 
 static CLOCK: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"\bat (\d{1,2})(?:[:.](\d\d))? ?(am|pm|o'clock)?\b"));
+static WITHOUT_AT: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"(?:^| )(?:at )?(\d\d?(?:(?:[:.]\d\d)? ?[ap]m|:\d\d))\b"));
+/// Speaks of a day or a repetition.
+static CALENDAR: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        r"(?i)\b(?:every|each|next|until|except|before|after|tomorrow|tonight|\w*days?|week\w*|month\w*|year\w*|\d+(?:st|nd|rd|th)|\d+[./-]\d+|at \d+\w*)\b",
+    )
+});
 static REMIND: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(r"(?is)^\s*(?:(?:please|(?:can|could|would|will) you)\s+)*remind (?:me|us)\b[\s:]*(.+)")
+    pattern(
+        r"(?is)^\s*(?:(?:please|(?:can|could|would|will) you)\s+)*(?:remind (?:me|us)|set a reminder(?: for)?)\b[\s:]*(.+)",
+    )
 });
 
 /// The trigger that `when` names at `now`.
@@ -122,6 +132,7 @@ fn in_words(when: &str, now: &ZonedDateTime) -> Option<Trigger> {
     ] {
         text = text.replace(word, same);
     }
+    let text = WITHOUT_AT.replace(&text, " at $1");
     let rest = CLOCK.replace(&text, "");
     let mut words: Vec<&str> = rest.split_whitespace().collect();
     let part = DAY_PARTS
@@ -135,6 +146,11 @@ fn in_words(when: &str, now: &ZonedDateTime) -> Option<Trigger> {
     };
     match words.as_slice() {
         ["every", days @ ..] => repeating(days, time, now),
+        // "Morning" by itself is a greeting.
+        [] if !CLOCK.is_match(&text) => None,
+        ["today"] if part > Some(18) && time?.hour() < 6 => {
+            once(&[], time, now).map(|at| Trigger::Once(at.as_second()))
+        }
         days => once(days, time, now).map(|at| Trigger::Once(at.as_second())),
     }
 }
@@ -149,6 +165,8 @@ fn clock(found: &regex::Captures<'_>, part: Option<i8>) -> Option<Time> {
         // "At 2 in the night" is not 14:00.
         (hour @ (0..=5 | 12), _) if part > Some(18) => hour % 12,
         (hour @ ..12, _) if part > Some(12) => hour + 12,
+        // Nobody who says "at 3" means the night; "3:00" is taken as written.
+        (hour @ 1..=5, _) if part.is_none() && field(2).is_none() => hour + 12,
         (hour, _) => hour,
     };
     Time::new(hour, field(2).unwrap_or("0").parse().ok()?, 0, 0).ok()
@@ -240,16 +258,48 @@ fn once(words: &[&str], time: Option<Time>, now: &ZonedDateTime) -> Option<Times
             if time.is_none() {
                 return Some(then.timestamp());
             }
-            then.date()
+            Some(then.date()).filter(|_| {
+                span(length).is_some_and(|span| {
+                    span.get_hours() == 0 && span.get_minutes() == 0 && span.get_seconds() == 0
+                })
+            })?
         }
+        ["next", "week"] => first(tomorrow, 1)?,
+        // "Sun" and "sat" are other words too.
+        [word] if word.len() == 3 => return None,
         ["next", day] => first(tomorrow, weekday(day)?)?,
         ["on" | "this", day] | [day] => match weekday(day) {
             Some(day) => first(soonest, day)?,
             None => Date::strptime("%Y-%m-%d", day).ok()?,
         },
-        _ => return None,
+        _ => named_date(words, soonest)?,
     };
     now.time_zone().to_timestamp(date.to_datetime(of_day)).ok()
+}
+
+/// "On January 3rd", "the 3rd of January": the first such day from `soonest` on.
+fn named_date(words: &[&str], soonest: Date) -> Option<Date> {
+    let mut words: Vec<&str> = words
+        .iter()
+        .copied()
+        .filter(|word| !["on", "the", "of"].contains(word))
+        .collect();
+    // Figures sort before letters.
+    words.sort_unstable();
+    let [day, month] = words[..] else {
+        return None;
+    };
+    let day = day.trim_end_matches(char::is_alphabetic);
+    let texts = (soonest.year()..)
+        .take(5)
+        .map(|year| format!("{year} {month} {day}"));
+    texts
+        .filter_map(|text| {
+            Date::strptime("%Y %B %d", &text)
+                .or_else(|_| Date::strptime("%Y %b %d", &text))
+                .ok()
+        })
+        .find(|date| *date >= soonest)
 }
 
 /// What a goal such as "Remind me to call Anna" is to remind of.
@@ -274,12 +324,17 @@ pub fn split_goal(goal: &str, is_order: impl Fn(&str) -> bool) -> Option<(String
         .map_or(goal, |text| text.as_str())
         .split_whitespace()
         .collect();
-    // A reminder may have its time before the matter, after it, or in part each.
-    let (heads, tails) = (
-        0..=MAX_WORDS,
-        0..=if reminded.is_some() { MAX_WORDS } else { 0 },
-    );
-    let cuts = heads
+    // A reminder may have its time before the matter, after it, or in part each; so may "Check the disk every hour".
+    let checks = words
+        .first()
+        .is_some_and(|verb| verb.eq_ignore_ascii_case("check"))
+        && matches!(words.get(1), Some(&("the" | "my" | "this")));
+    let tails = 0..=if reminded.is_some() || checks {
+        MAX_WORDS
+    } else {
+        0
+    };
+    let cuts = (0..=MAX_WORDS)
         .rev()
         .flat_map(|head| tails.clone().rev().map(move |tail| (head, tail)));
     cuts.filter(|(head, tail)| head + tail < words.len())
@@ -290,8 +345,16 @@ pub fn split_goal(goal: &str, is_order: impl Fn(&str) -> bool) -> Option<(String
                 when.trim_end_matches([',', ':', '.', '!', '?']),
                 words[head..end].join(" "),
             );
-            in_words(when, &now)?;
+            let is_once = matches!(in_words(when, &now)?, Trigger::Once(_));
+            // A part of the time that was not understood must not end up in the matter.
+            if tail > 0 && (CALENDAR.is_match(&what) || checks && is_once) {
+                return None;
+            }
             let what = match reminded {
+                // "That the meeting is at 3" needs its end.
+                Some(_) if what.starts_with("that ") => {
+                    format!("Remind me {}", words[head..].join(" "))
+                }
                 Some(_) => without_lead(&what).map(|_| format!("Remind me {what}"))?,
                 None => (is_order(&what) || reminder(&what).is_some()).then_some(what)?,
             };

@@ -15,7 +15,7 @@ use serde_json::Value;
 use tokio::sync::{broadcast, mpsc, oneshot};
 
 use crate::{
-    batch::{Batch, BatchOutcome},
+    batch::{Batch, BatchOutcome, Prepared},
     error::StoreError,
     file,
     model::{
@@ -49,6 +49,8 @@ struct Inner {
     live: broadcast::WeakSender<LoggedEvent>,
     writer: Option<JoinHandle<()>>,
     outsiders: Mutex<Outsiders>,
+    /// What [`Store::log_soon`] has gathered. Held while that is written.
+    deferred: tokio::sync::Mutex<Option<Prepared>>,
 }
 
 impl Drop for Inner {
@@ -115,6 +117,7 @@ impl Store {
             queue: Some(queue),
             live: weak,
             writer: Some(writer),
+            deferred: tokio::sync::Mutex::default(),
             outsiders: Mutex::new(Outsiders::new(Instant::now())),
         };
         Ok(Self {
@@ -126,6 +129,7 @@ impl Store {
     /// also where another handle asked for it. Every later call gives [`StoreError::Closed`], and
     /// subscribers see the end.
     pub async fn close(&self) {
+        self.flush().await;
         if let Some(queue) = &self.inner.queue {
             // An error says that the store is closed or closing.
             let _ = queue.send(Command::Close).await;
@@ -172,6 +176,44 @@ impl Store {
             false => batch,
         };
         let batch = batch.prepare()?;
+        self.flush().await;
+        self.commit(batch).await
+    }
+
+    /// Logs something that changed nothing, without waiting for the disk. It is written within a tenth of a second and
+    /// before any later write; a crash before that loses it.
+    ///
+    /// # Errors
+    /// Those that [`Store::write`] has for a record.
+    pub async fn log_soon(&self, event: Event, audit: AuditRecord) -> Result<(), StoreError> {
+        const DELAY: std::time::Duration = std::time::Duration::from_millis(100);
+        let batch = Batch::new().event(event).audit(audit).prepare()?;
+        let mut deferred = self.inner.deferred.lock().await;
+        if let Some(gathered) = &mut *deferred {
+            gathered.bytes += batch.bytes;
+            gathered.ops.extend(batch.ops);
+            return Ok(());
+        }
+        *deferred = Some(batch);
+        let store = self.clone();
+        tokio::spawn(async move {
+            tokio::time::sleep(DELAY).await;
+            store.flush().await;
+        });
+        Ok(())
+    }
+
+    /// Writes what [`Store::log_soon`] has gathered, so that reads see it.
+    pub async fn flush(&self) {
+        let mut deferred = self.inner.deferred.lock().await;
+        if let Some(batch) = deferred.take()
+            && let Err(error) = self.commit(batch).await
+        {
+            tracing::warn!(%error, "calls were not logged");
+        }
+    }
+
+    async fn commit(&self, batch: Prepared) -> Result<BatchOutcome, StoreError> {
         let (reply, answer) = oneshot::channel();
         let queue = self.inner.queue.as_ref().ok_or(StoreError::Closed)?;
         queue

@@ -161,7 +161,8 @@ impl Mind {
             wanted.is_named = self
                 .tells_all(&trace.twin.twin_id, &trace.goal, parameters)
                 .await;
-            wanted.is_ordered = wanted.is_named && planner::orders_call(&trace.goal, tool)
+            wanted.is_ordered = wanted.is_named
+                && planner::orders_call(&trace.goal, tool, parameters)
                 || is_ordered_reply(trace, &call)
                 || tool == SCHEDULE_GOAL
                     && self.ordered_schedule(trace).as_ref() == Some(parameters);

@@ -8,6 +8,6 @@ mod mcp_servers;
 mod plugins;
 mod skills;
 
-pub use gateway::{Gateway, GatewayConfig, api_error, real_name};
+pub use gateway::{Gateway, GatewayConfig, Sight, api_error, real_name};
 pub use mcp_servers::{McpServers, ServerNeeds};
 pub use skills::RUN_SCRIPT;

@@ -163,6 +163,13 @@ impl ToolHost {
         self.read().get(name).map(|entry| entry.spec.clone())
     }
 
+    /// Whether a tool says that it changes nothing.
+    #[must_use]
+    pub fn says_read_only(&self, name: &str) -> bool {
+        self.entry(name)
+            .is_ok_and(|entry| entry.spec.annotations.read_only)
+    }
+
     /// Checks parameters against the tool's schema without calling it.
     ///
     /// # Errors

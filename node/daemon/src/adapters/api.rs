@@ -303,6 +303,7 @@ impl Node for PagiNode {
         limit: usize,
         wanted: EventFilter,
     ) -> Result<Vec<LoggedEvent>, ApiError> {
+        self.store.flush().await;
         let events = self.store.events_after(after, limit, &filter(wanted))?;
         Ok(events.into_iter().map(logged).collect())
     }
@@ -312,6 +313,7 @@ impl Node for PagiNode {
         after: Option<u64>,
         wanted: EventFilter,
     ) -> Result<EventStream, ApiError> {
+        self.store.flush().await;
         let after = match after {
             Some(after) => after,
             None => self.store.last_event_seq()?,
@@ -328,6 +330,7 @@ impl Node for PagiNode {
     }
 
     async fn audit(&self, after: u64, limit: usize) -> Result<Vec<AuditEntry>, ApiError> {
+        self.store.flush().await;
         let records = self.store.audit_after(after, limit)?;
         Ok(records
             .into_iter()

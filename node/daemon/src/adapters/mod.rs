@@ -18,6 +18,7 @@ mod misbehaviour;
 mod network;
 mod node_tools;
 mod peer_exchange;
+mod place;
 mod reach;
 mod reputation;
 mod request_slots;

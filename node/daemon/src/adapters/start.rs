@@ -4,9 +4,8 @@ use std::{path::Path, sync::Arc, time::Instant};
 
 use pagi_cli::{
     CliError,
-    config::{Config, NodeSection, PluginGrant, variables_without_effect},
-    lost_keys, passphrase, store_advice,
-    swarms::{self, KnownSwarm},
+    config::{Config, PluginGrant, variables_without_effect},
+    lost_keys, passphrase, store_advice, swarms,
 };
 use pagi_gateway::{GatewayConfig, McpServers};
 use pagi_hive::{ElectionConfig, Hive, HiveConfig, HiveError, git::Bridge};
@@ -25,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Gateway, PagiNode, Running, announcements, cannot, content, evaluate, gateway::ForServers,
-    inbound, last_seen, network, node_tools, peer_exchange, reach, reputation, work,
+    inbound, last_seen, network, node_tools, peer_exchange, place::Place, reach, reputation, work,
 };
 
 /// What every room rests on.
@@ -119,19 +118,6 @@ impl Running {
         pumps.extend([gatekeeper, awake]);
         pumps.extend(mirror.map(tokio::spawn));
         pumps.push(reach::keep_peers(base.store.clone(), swarm.clone(), came));
-        let watched = gateway.clone();
-        pumps.push(tokio::spawn(
-            async move { watched.watch(plugins_seen).await },
-        ));
-        pumps.push(peer_exchange::spawn(
-            swarm.clone(),
-            hive.clone(),
-            gate.clone(),
-        ));
-        pumps.push(tokio::spawn(board.clone().keep_asking()));
-        pumps.push(tokio::spawn(heard.clone().watch()));
-        pumps.push(tokio::spawn(content::announce_pins(swarm.clone())));
-        pumps.push(tokio::spawn(mind.clone().read_ahead()));
         pumps.extend(base.mail_tasks(&swarm, &mind, &keeper, collector)?);
         let stop_work = CancellationToken::new();
         let work = tokio::spawn(driver.run(stop_work.clone()));
@@ -165,7 +151,7 @@ impl Running {
         node.announce_twins()
             .await
             .map_err(|error| cannot("the twins", &error, "report this as a bug"))?;
-        pumps.push(tokio::spawn(node.activity.clone().count(&base.store)));
+        pumps.extend(node.upkeep(plugins_seen));
         Ok(Self {
             schedules: tokio::spawn(node.scheduler.clone().drive()),
             node,
@@ -177,6 +163,22 @@ impl Running {
             work,
             stop_work,
         })
+    }
+}
+
+impl PagiNode {
+    /// Starts what keeps the node's knowledge fresh.
+    fn upkeep(&self, plugins_seen: Option<pagi_gateway::Sight>) -> [JoinHandle<()>; 7] {
+        let gateway = self.gateway.clone();
+        [
+            tokio::spawn(async move { gateway.watch(plugins_seen).await }),
+            peer_exchange::spawn(self.swarm.clone(), self.hive.clone(), self.gate.clone()),
+            tokio::spawn(self.board.clone().keep_asking()),
+            tokio::spawn(self.heard.clone().watch()),
+            tokio::spawn(content::announce_pins(self.swarm.clone())),
+            tokio::spawn(self.mind.clone().read_ahead()),
+            tokio::spawn(self.activity.clone().count(&self.store)),
+        ]
     }
 }
 
@@ -484,92 +486,6 @@ fn warn_of_settings(config: &Config, gateway: &Gateway) {
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     for name in variables_without_effect(variables) {
         tracing::warn!("the variable {name} has no effect; settings are in config.toml");
-    }
-}
-
-/// The swarm a node starts in.
-struct Place {
-    /// The swarm's name.
-    name: String,
-    /// Its name in topics and protocols.
-    network: String,
-    /// The swarm, unless it is a name alone.
-    known: Option<KnownSwarm>,
-    listen: Vec<String>,
-    bootstrap: Vec<String>,
-}
-
-impl Place {
-    /// The swarm named on the command line, else the one joined last, else the one the configuration
-    /// names.
-    fn of(data_dir: &Path, config: &Config, identity: &SigningIdentity) -> Result<Self, CliError> {
-        let node = &config.node;
-        let known = if node.swarm_named {
-            swarms::find(data_dir, &node.swarm)?
-        } else {
-            swarms::current(data_dir)?
-        };
-        let (mut listen, mut bootstrap) = (listened_on(&node.listen), node.bootstrap.clone());
-        let Some(known) = known else {
-            return Ok(Self {
-                name: node.swarm.clone(),
-                network: node.swarm.clone(),
-                known: None,
-                listen,
-                bootstrap,
-            });
-        };
-        let me = identity.did().peer_id().ok();
-        for address in &known.bootstrap {
-            let own = me.as_deref() == Some(address.peer_id().as_str());
-            let text = address.to_string();
-            if !own && !bootstrap.contains(&text) {
-                bootstrap.push(text);
-            }
-        }
-        if known.key.is_some() {
-            // The key is for TCP; QUIC would go past it.
-            let tcp = |address: &String| !address.contains("/quic");
-            listen.retain(tcp);
-            bootstrap.retain(tcp);
-            if listen.is_empty() {
-                return Err(CliError::usage(
-                    format!(
-                        "the swarm `{}` has a pre-shared key, which works over TCP alone, and no TCP \
-                         address is listened on",
-                        known.block.genesis().name
-                    ),
-                    "listen on one: --listen /ip4/0.0.0.0/tcp/4011",
-                ));
-            }
-        }
-        Ok(Self {
-            name: known.block.genesis().name.clone(),
-            network: known.network(),
-            listen,
-            bootstrap,
-            known: Some(known),
-        })
-    }
-}
-
-/// Where to listen, of what is configured. A listener for IPv6 on a machine without it would only hold up the
-/// start, so the default goes without.
-fn listened_on(configured: &[String]) -> Vec<String> {
-    let mut listen = configured.to_vec();
-    if listen == NodeSection::default().listen && !has_ipv6() {
-        listen.retain(|address| !address.starts_with("/ip6/"));
-    }
-    listen
-}
-
-/// Whether this machine has an IPv6 address other than that of loopback. Linux lists them in a file; other
-/// systems give every interface one.
-fn has_ipv6() -> bool {
-    const LOOPBACK: &str = "00000000000000000000000000000001 ";
-    match std::fs::read_to_string("/proc/net/if_inet6") {
-        Ok(addresses) => addresses.lines().any(|line| !line.starts_with(LOOPBACK)),
-        Err(_) => !cfg!(target_os = "linux"),
     }
 }
 

@@ -141,6 +141,21 @@ async fn an_alert_needs_a_true_condition_and_a_yes_with_the_planner_and_with_a_m
             assert!(has_model || asked["approvals"].is_null(), "{asked}");
         }
         for goal in [
+            "Send alert after lunch",
+            "Send alert on 3 January",
+            "Send alert Friday",
+            "Send alert in 5m",
+            "Send alert should memory exceed 99%",
+            "Send an alert? No, don't.",
+            "Send alerts are annoying",
+            "Wait an hour, then send alert",
+            "When the disk is full, send alert",
+        ] {
+            let asked = node.ask(&twin, goal).await;
+            assert!(alerts.called.try_recv().is_err(), "{asked}");
+        }
+        for goal in [
+            "Check memory, and if it is above 0% send alert",
             "Monitor memory usage and send alert if > 0%",
             "If memory usage is above 0%, send an alert",
         ] {

@@ -136,3 +136,40 @@ async fn after_outside_text_neither_auto_mode_nor_a_plain_rule_lets_a_model_act(
     node.post("/approvals/1", json!({"decision": "once"})).await;
     assert!(home.root().join("out").exists());
 }
+
+#[tokio::test]
+async fn a_read_is_in_the_log_at_once_and_survives_with_the_next_write() {
+    let home = Home::new();
+    let node = home.start().await;
+    let calls = async |node: &crate::node::Node| {
+        node.events_after(0)
+            .await
+            .iter()
+            .filter(|event| event["event_type"] == "tool_executed")
+            .count()
+    };
+    node.tool("clock", json!({})).await;
+    assert_eq!(calls(&node).await, 1);
+    node.tool("clock", json!({})).await;
+    node.twin().await;
+    node.kill().await;
+    assert_eq!(calls(&home.start().await).await, 2);
+}
+
+#[tokio::test]
+async fn one_twins_tool_can_be_given_to_another() {
+    let (home, server) = (Home::new(), crate::tool_server::ToolServer::start().await);
+    let node = home.start().await;
+    let (owner, other) = (node.twin().await, node.twin().await);
+    let tool = json!({"name": "mine", "description": "Mine", "plugin_url": server.url, "endpoint": "/greenhouse"});
+    node.post("/register_tool", json!({"twin_id": owner, "tool": tool}))
+        .await;
+    let call = json!({"twin_id": other});
+    assert_eq!(node.http.post("/execute/mine", &call).await.status, 403);
+    home.json(&["tool", "allow", "mine", "--twin", &other])
+        .await;
+    assert_eq!(
+        node.http.post("/execute/mine", &call).await.headers["pagi-tool"],
+        "mine"
+    );
+}

@@ -17,7 +17,7 @@ use super::{
 
 static FORMS: LazyLock<[Regex; 2]> = LazyLock::new(|| {
     [
-r"(?i)^(?:(?P<lead>.+?)(?:,?\s+and|[.,;])\s+)?if\s+(?P<when>.+?)(?:,?\s+then|,)\s+(?P<act>.+)$",
+r"(?i)^(?:(?P<lead>.+?)(?:,?\s+and|[.,;])\s+)?if\s+(?P<when>.+?\d[^,\s]*(?:\s+(?:%|percent|[kmgt]i?b|degrees|full|free))*),?\s+(?:then\s+)?(?P<act>\pL+\s.+)$",
 r"(?i)^(?:(?P<lead>.+?)(?:,?\s+and|[.,;])\s+)?(?P<act>.+?),?\s+if\s+(?P<when>.+)$",
 ].map(pattern)
 });

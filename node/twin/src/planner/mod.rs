@@ -38,7 +38,7 @@ pub use self::{
     conditional::{Conditional, reports_only_if},
     draft::{By, Drafted, Example, Fits, Knowledge, KnownCase, ToolInfo},
     meant::best,
-    ordered::orders_reply,
+    ordered::{orders_call, orders_reply},
     ranking::{parameter_words, taught},
 };
 
@@ -155,15 +155,6 @@ pub fn only_tells(text: &str) -> bool {
         && orders::change(text).is_none()
         && orders::note(text).is_none()
         && lower.split_whitespace().skip(1).any(has_verb)
-}
-
-/// Whether `goal`, or a part of it, orders a call of `tool`.
-#[must_use]
-pub fn orders_call(goal: &str, tool: &str) -> bool {
-    let parts = parts(goal);
-    parts
-        .iter()
-        .any(|part| part.undone.is_none() && says(&part.goal, tool) == Says::Ordered)
 }
 
 /// Whether a goal can be planned by its form or by a lesson alone, so that what it means need not be found out.

@@ -6,9 +6,11 @@
 use std::{collections::BTreeSet, sync::LazyLock};
 
 use regex::Regex;
+use serde_json::Value;
 
 use super::{
     is_question,
+    parts::{Part, only_asks, parts},
     slots::{pattern, without_literals},
 };
 use crate::lexical::{split_identifier, terms};
@@ -48,7 +50,7 @@ static CONDITION: LazyLock<Regex> = LazyLock::new(|| {
 /// A time other than now.
 static LATER: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        r"(?i)\b(?:tomorrow|tonight|later|hourly|daily|nightly|weekly|(?:in|after|next|every|each)\s+(?:[\w.]+\s+){0,3}\d*(?:sec(?:ond)?|min(?:ute)?|hour|hr|h|day|week|month|year|while|morning|evening)s?|(?:on|next|every|this)\s+(?:\w+day|morning|afternoon|evening|weekend)|at\s+(?:\d{1,2}(?:\s*[ap]m)?|noon|midnight))\b",
+        r"(?i)\b(?:tomorrow|tonight|later|(?:mon|tues|wednes|thurs|fri|satur|sun)days?|hourly|daily|nightly|weekly|(?:in|after|next|every|each)\s+(?:[\w.]+\s+){0,3}\d*(?:sec(?:ond)?|min(?:ute)?|hour|hr|h|day|week|month|year|while|morning|evening)s?|(?:on|next|every|this)\s+(?:\w+day|morning|afternoon|evening|weekend)|at\s+(?:\d{1,2}(?:\s*[ap]m)?|noon|midnight))\b",
     )
 });
 /// After this comes the text to send or to write.
@@ -70,6 +72,76 @@ pub(super) fn is_hedged(text: &str) -> bool {
 pub fn orders_reply(goal: &str) -> bool {
     let bare = without_literals(goal);
     REPLY.is_match(&bare) && !is_hedged(&bare) && !CONDITION.is_match(&bare)
+}
+
+/// Words that change nothing about an order.
+const FILLERS: &str = "a an the this my me to for by with of about please now tool text private";
+
+/// Whether `goal` is the user's word for exactly this call.
+///
+/// No list knows every way to say "later" or "only if", so every word of the order has to be accounted for.
+#[must_use]
+pub fn orders_call(goal: &str, tool: &str, parameters: &Value) -> bool {
+    let parts = parts(goal);
+    let Some(at) = parts.iter().position(|part| {
+        says(&part.goal, tool) == Says::Ordered && says_no_more(&part.goal, tool, parameters)
+    }) else {
+        return false;
+    };
+    let stands_alone = |part: &Part| {
+        let bare = without_literals(&part.goal);
+        only_asks(&part.goal) && !is_hedged(&bare) && !CONDITION.is_match(&bare)
+    };
+    parts
+        .iter()
+        .enumerate()
+        .all(|(other, part)| part.undone.is_none() && (other == at || stands_alone(part)))
+}
+
+/// Whether `order` has only the tool's name, its arguments, and a text that is marked as such.
+fn says_no_more(order: &str, tool: &str, parameters: &Value) -> bool {
+    let words = |text: &str| -> Vec<String> {
+        text.split(|c: char| !c.is_alphanumeric())
+            .filter(|word| !word.is_empty())
+            .map(str::to_lowercase)
+            .collect()
+    };
+    let mut known = words(&format!(
+        "{FILLERS} {} {tool} {}",
+        CALLING.join(" "),
+        split_identifier(tool).join(" ")
+    ));
+    let mut names = 0;
+    for (name, value) in parameters.as_object().into_iter().flatten() {
+        let text = value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned);
+        known.extend(words(name));
+        // A longer text may have swallowed a condition, unless it is a name.
+        if !text.contains(' ')
+            || text
+                .split(' ')
+                .all(|word| word.starts_with(char::is_uppercase))
+        {
+            known.extend(words(&text));
+        }
+        // The goal has the twin's name in its place.
+        names += usize::from(text.starts_with("did:") && !order.contains(&text));
+    }
+    let bare = without_literals(order.split(": ").next().unwrap_or_default());
+    let head = CONTENT.split(&bare).next().unwrap_or_default();
+    let content = [
+        order.split_once(": ").map_or("", |(_, text)| text),
+        CONTENT.splitn(&bare, 2).nth(1).unwrap_or_default(),
+    ]
+    .join(" ");
+    let given = words(&parameters.to_string());
+    words(&content).iter().all(|word| given.contains(word))
+        && words(&LEAD.replace(head, ""))
+            .iter()
+            .filter(|word| !known.contains(word))
+            .count()
+            <= names
 }
 
 /// How `goal` speaks of what the tool named `tool` does.

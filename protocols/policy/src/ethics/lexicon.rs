@@ -160,8 +160,9 @@ const SINGLE: &str = "=all =some =many =most =lot =lots =hundreds =thousands =mi
 /// A set of words, by stem or exact spelling.
 #[derive(Clone, Debug, Default)]
 pub(super) struct WordSet {
-    pub stems: HashSet<String>,
-    pub exact: HashSet<String>,
+    // Every word of a call is looked up in hundreds of these, so the hash must be cheap.
+    pub stems: rustc_hash::FxHashSet<String>,
+    pub exact: rustc_hash::FxHashSet<String>,
 }
 
 impl WordSet {

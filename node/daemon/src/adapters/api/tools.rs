@@ -67,8 +67,14 @@ impl PagiNode {
             )
             .about(name)
             .with_detail(json!({"parameters": shown(name, &request.parameters), "error": error}));
-            let batch = pagi_store::Batch::new().event(event).audit(audit);
-            self.store.write(batch).await?;
+            // Waiting for the disk would double the time of a small read.
+            if result.is_ok() && self.gateway.host().says_read_only(name) {
+                self.store.log_soon(event, audit).await?;
+            } else {
+                self.store
+                    .write(pagi_store::Batch::new().event(event).audit(audit))
+                    .await?;
+            }
         }
         Ok(ToolResult {
             tool: name.to_owned(),
