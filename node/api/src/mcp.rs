@@ -29,7 +29,7 @@ pub struct Launch {
     pub env: BTreeMap<String, String>,
     /// The folder it works in.
     pub cwd: Option<PathBuf>,
-    /// Folders it may write to, besides those that `args` and `env` name.
+    /// Folders it may write to, besides those that `args` names.
     pub write: Vec<PathBuf>,
     /// It gets no network.
     pub no_network: bool,

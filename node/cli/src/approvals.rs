@@ -278,6 +278,9 @@ pub async fn prompt(prompt: &str) -> anyhow::Result<String> {
 
 /// Puts a call or a question to the user; `None` if they leave it for later.
 pub async fn ask_one(client: &Client, call: &Approval) -> anyhow::Result<Option<Approval>> {
+    // One dialogue at a time, or a yes could answer the wrong one.
+    static TERMINAL: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    let terminal = TERMINAL.lock().await;
     let choices = match call.question {
         Some(_) => "Answer it? [y]es, [n]o",
         None => "Do it? [y]es, [a]lways, [n]o, ne[v]er",
@@ -304,6 +307,7 @@ pub async fn ask_one(client: &Client, call: &Approval) -> anyhow::Result<Option<
         let value = prompt(&format!("{}: ", render::clean_line(name))).await?;
         pairs.extend((!value.is_empty()).then(|| format!("{name}={value}")));
     }
+    drop(terminal);
     Ok(Some(
         answer(
             client,

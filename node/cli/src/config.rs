@@ -40,8 +40,8 @@ pub const TEMPLATE: &str = r#"# Settings of this pagi node. Every line shows a d
 # upnp = false                                     # ask the router to forward a port
 # announce = []                                    # addresses to be found at that the node cannot know
 # public_dht = []                                  # join the public IPFS DHT by these nodes, each ends in /p2p/PEERID
-# max_connections = 256
-# max_connections_per_ip = 32
+# max_connections = 256                            # with all peers together
+# max_connections_per_ip = 32                      # with one address
 # max_memory_mib = 1024                            # beyond it no inbound connections; 0: no limit
 # target_peers = 8                                 # dial peers until so many are connected
 # gossip_per_second = 300                          # from one peer on one topic; 0: no limit
@@ -50,7 +50,7 @@ pub const TEMPLATE: &str = r#"# Settings of this pagi node. Every line shows a d
 [inference]
 # url = ""                                         # an OpenAI-compatible server; PAGI_LLM_URL
 # model = ""                                       # PAGI_LLM_MODEL; the key is PAGI_LLM_API_KEY
-# timeout_s = 120
+# timeout_s = 120                                  # how long to wait for the server, seconds
 # max_turns = 8                                    # turns with tool calls for one goal
 # fallback = "none"                                # "planner": answer without the model while it is away
 

@@ -212,10 +212,14 @@ async fn serve(client: &Client) -> anyhow::Result<()> {
 
 /// While `work` runs, shows the servers' progress at a terminal and puts their questions to the user.
 pub async fn attend<T>(client: &Client, ctx: &Context, work: impl Future<Output = T>) -> T {
+    if !approvals::can_ask(ctx) {
+        return work.await;
+    }
+    // Older questions belong to other commands.
+    let before: Approvals = client.get("/approvals").await.unwrap_or_default();
+    let newest = before.calls.first().map_or(0, |call| call.id);
     let watch = async {
-        if approvals::can_ask(ctx)
-            && let Err(error) = watch_servers(client, ctx).await
-        {
+        if let Err(error) = watch_servers(client, ctx, newest).await {
             ctx.note(&format!("{error}; `pagi approvals` shows what waits"));
         }
         std::future::pending().await
@@ -226,8 +230,8 @@ pub async fn attend<T>(client: &Client, ctx: &Context, work: impl Future<Output 
     }
 }
 
-async fn watch_servers(client: &Client, ctx: &Context) -> anyhow::Result<()> {
-    let (mut shown, mut last_asked) = (BTreeMap::new(), 0);
+async fn watch_servers(client: &Client, ctx: &Context, mut last_asked: u64) -> anyhow::Result<()> {
+    let mut shown = BTreeMap::new();
     loop {
         tokio::time::sleep(POLL).await;
         for server in client.get::<Vec<McpServer>>("/mcp/servers").await? {

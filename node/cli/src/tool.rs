@@ -117,8 +117,11 @@ pub async fn tool(command: ToolCommand, ctx: &Context) -> anyhow::Result<()> {
                 twin_id,
                 parameters,
             };
-            let result = match crate::mcp::attend(&client, ctx, client.execute(&name, &body)).await
-            {
+            let called = tokio::select! {
+                called = crate::mcp::attend(&client, ctx, client.execute(&name, &body)) => called,
+                Ok(()) = tokio::signal::ctrl_c() => return Err(crate::interrupted().into()),
+            };
+            let result = match called {
                 Ok(result) => result,
                 Err(error) => return Err(explain(error, &name, &client).await.into()),
             };

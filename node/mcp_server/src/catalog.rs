@@ -27,7 +27,7 @@ const ASK_TWIN: &str = "ask_twin";
 const ASK_SWARM: &str = "ask_swarm";
 const WAIT: &str = "wait_for_approval";
 const INBOX: &str = "didcomm_get_inbox";
-const PROPOSE: &str = "propose_lesson";
+const PROPOSE: &str = "hive_push";
 /// Clients give a silent call up after a minute.
 const LONGEST_WAIT: Duration = Duration::from_secs(50);
 
@@ -142,15 +142,17 @@ _ => *wanted == twin.twin_id || *wanted == twin.state["name"],
             budget: None,
         };
         let (sink, mut progress) = tokio::sync::mpsc::channel(64);
-        let report = async {
+        let report = async move {
             while let Some(news) = progress.recv().await {
                 if let Progress::Step(step) = news {
                     call.report(format!("{}: {}", step.name, step.detail));
                 }
             }
         };
-        let (outcome, ()) =
-            tokio::join!(self.0.interact(&twin.twin_id, request, Some(sink)), report);
+        let (outcome, _) = tokio::join!(
+            self.0.interact(&twin.twin_id, request, Some(sink)),
+            call.cancelled.run_until_cancelled(report)
+        );
         let outcome = outcome?;
         let mut result = json!({"status": outcome.status, "output": outcome.output});
         if !outcome.approvals.is_empty() {
@@ -164,7 +166,7 @@ _ => *wanted == twin.twin_id || *wanted == twin.state["name"],
 
     async fn execute(&self, call: &Call) -> Result<CallToolResult, ApiError> {
         let twin = self.twin(call).await?;
-        let (mut tool, mut parameters) = (call.tool.as_str(), call.arguments.clone());
+        let (tool, mut parameters) = (call.tool.as_str(), call.arguments.clone());
         if let Some(parameters) = parameters.as_object_mut() {
             parameters.shift_remove("twin");
         }
@@ -172,7 +174,7 @@ _ => *wanted == twin.twin_id || *wanted == twin.state["name"],
             INBOX => parameters["did"] = twin.did.into(),
             PROPOSE => {
                 let lesson = Bullet::new("lessons", text(call, "lesson")?);
-                tool = "hive_push";
+
                 parameters =
                     json!({"critique": text(call, "reason")?, "delta": {"bullets": [lesson]}});
             }

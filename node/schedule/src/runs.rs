@@ -92,6 +92,9 @@ impl Scheduler {
                     1,
                     &EventFilter {
                         event_type: Some(*kind),
+                        // A twin cannot read another's messages.
+                        twin_id: (*kind == EventType::DidcommReceived)
+                            .then(|| entry.spec.twin_id.clone()),
                         ..EventFilter::default()
                     },
                 )?;
@@ -232,12 +235,21 @@ impl Scheduler {
         if !is_news {
             return record(&job, Batch::new()).await;
         }
-        // A full inbox must not cost the result.
+        // A full inbox or outbox must not cost the result.
         if let Err(error) =
             async { record(&job, self.host.messages(&job.spec, &job.run)?).await }.await
         {
             job.run.delivery_error = Some(error.to_string());
-            record(&job, Batch::new()).await?;
+            let own = NewSchedule {
+                to_did: None,
+                ..job.spec.clone()
+            };
+            if record(&job, self.host.messages(&own, &job.run).unwrap_or_default())
+                .await
+                .is_err()
+            {
+                record(&job, Batch::new()).await?;
+            }
         }
         self.host.notify(&job.run);
         Ok(())
@@ -261,6 +273,15 @@ impl Scheduler {
             ));
         }
         let _place = places.acquire().await;
+        if !self
+            .state
+            .lock()
+            .await
+            .entries
+            .contains_key(&job.run.schedule_id)
+        {
+            return Ok((RunStatus::Skipped, "Its schedule was removed.".into()));
+        }
         (job.starts, job.may_have_acted) = (job.starts + 1, self.host.may_act());
         self.store
             .write(Batch::new().document(name(JOBS, job.run.id), json!(job)))
@@ -295,7 +316,10 @@ impl Scheduler {
             batch = batch.document(name(RUNS, id), json!(job.run));
         }
         // A dead web hook must not pile up jobs without end.
-        if has_more && (is_in_history || job.posts == 0) {
+        if has_more
+            && state.entries.contains_key(&job.run.schedule_id)
+            && (is_in_history || job.posts == 0)
+        {
             self.store
                 .write(batch.document(name(JOBS, id), json!(job)))
                 .await?;

@@ -252,6 +252,11 @@ impl Schedules for Scheduler {
         let now = self.host.now().to_zoned_datetime(zone_of(&spec)?);
         let trigger = words::parse(&spec.when, &now)
             .map_err(|error| ApiError::invalid(format!("\"{:.100}\" {error}", spec.when)))?;
+        if spec.to_did.is_some() && trigger == Trigger::Event(EventType::DidcommReceived) {
+            return Err(ApiError::invalid(
+                "a run after each message cannot send its result on: two such twins would never stop",
+            ));
+        }
         if spec.budget.seconds == 0 {
             return Err(ApiError::invalid("a run needs at least a second"));
         }

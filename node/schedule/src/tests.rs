@@ -85,9 +85,13 @@ fn goals_for_later_are_split_and_others_are_not() {
         assert_eq!(split(goal).unwrap(), "tomorrow at 9|Remind me to call Anna");
     }
     assert_eq!(split("every Monday, check the disk").unwrap(), "every Monday|check the disk");
+    assert_eq!(split("Every day check it at 6pm").unwrap(), "Every day at 6pm|check it");
+    assert_eq!(split("Remind me to pay on the 15th of every month").unwrap(), "on the 15th of every month|Remind me to pay");
+    assert_eq!(split("Remind me of her birthday tomorrow").unwrap(), "tomorrow|Remind me of her birthday");
     assert_eq!(split("check the disk every hour").unwrap(), "every hour|check the disk");
     assert_eq!(split("Remind me in 5 minutes to book at 8").unwrap(), "in 5 minutes|Remind me to book at 8");
     for goal in ["Remind me to stretch every other day at 9", "Remind me to rest at 8am and 8pm", "Remind me to enjoy the sun",
+        "Every Monday remind me at 5pm to call", "Remind me to call in March at 9", "Remind me Friday night at 1 to call",
         "Morning, check the disk", "Every Monday I swim", "Remind me what I do every Monday", "Don't remind me tomorrow to call", "check the disk"] {
         assert_eq!(split(goal), None, "{goal}");
     }

@@ -64,7 +64,7 @@ static WITHOUT_AT: LazyLock<Regex> =
 /// Speaks of a day or a repetition.
 static CALENDAR: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        r"(?i)\b(?:every|each|next|until|except|before|after|tomorrow|tonight|\w*days?|week\w*|month\w*|year\w*|\d+(?:st|nd|rd|th)|\d+[./-]\d+|at \d+\w*)\b",
+        r"(?i)\b(?:every|each|next|until|except|before|after|between|tomorrow|tonight|(?:mon|tues|wednes|thurs|fri|satur|sun|week|to)?days?|(?:week|weekend|month|year)s?|january|february|march|april|may|june|july|august|september|october|november|december|\d+(?:st|nd|rd|th)|\d+[./-]\d+|at \d+\w*)\b",
     )
 });
 static REMIND: LazyLock<Regex> = LazyLock::new(|| {
@@ -144,11 +144,20 @@ fn in_words(when: &str, now: &ZonedDateTime) -> Option<Trigger> {
         Some(found) => Some(clock(&found, part)?),
         None => part.and_then(|hour| Time::new(hour, 0, 0, 0).ok()),
     };
+    // "Friday night at 1" and "Friday at midnight" may mean either of two days.
+    let is_past_midnight = part > Some(17) && time.is_some_and(|time| time.hour() < 6)
+        || when.to_lowercase().contains("midnight");
+    if is_past_midnight && !matches!(words[..], [] | ["today"] | ["every"] | ["every", "day"]) {
+        return None;
+    }
     match words.as_slice() {
+        ["on", "the", day, "of", "every", "month"] => {
+            repeating(&["month", "on", "the", day], time, now)
+        }
         ["every", days @ ..] => repeating(days, time, now),
         // "Morning" by itself is a greeting.
         [] if !CLOCK.is_match(&text) => None,
-        ["today"] if part > Some(18) && time?.hour() < 6 => {
+        ["today"] if is_past_midnight => {
             once(&[], time, now).map(|at| Trigger::Once(at.as_second()))
         }
         days => once(days, time, now).map(|at| Trigger::Once(at.as_second())),
@@ -164,6 +173,7 @@ fn clock(found: &regex::Captures<'_>, part: Option<i8>) -> Option<Time> {
         (hour, Some("pm")) => hour % 12 + 12,
         // "At 2 in the night" is not 14:00.
         (hour @ (0..=5 | 12), _) if part > Some(18) => hour % 12,
+        (12, _) if part == Some(18) => 0,
         (hour @ ..12, _) if part > Some(12) => hour + 12,
         // Nobody who says "at 3" means the night; "3:00" is taken as written.
         (hour @ 1..=5, _) if part.is_none() && field(2).is_none() => hour + 12,
@@ -305,7 +315,9 @@ fn named_date(words: &[&str], soonest: Date) -> Option<Date> {
 /// What a goal such as "Remind me to call Anna" is to remind of.
 pub(crate) fn reminder(goal: &str) -> Option<&str> {
     let text = REMIND.captures(goal)?.get(1)?.as_str();
-    Some(without_lead(text).unwrap_or(text))
+    // "Remind me if …" needs a look first.
+    (!text.starts_with("if ") && !text.starts_with("when "))
+        .then(|| without_lead(text).unwrap_or(text))
 }
 
 fn without_lead(text: &str) -> Option<&str> {
@@ -329,14 +341,16 @@ pub fn split_goal(goal: &str, is_order: impl Fn(&str) -> bool) -> Option<(String
         .first()
         .is_some_and(|verb| verb.eq_ignore_ascii_case("check"))
         && matches!(words.get(1), Some(&("the" | "my" | "this")));
-    let tails = 0..=if reminded.is_some() || checks {
-        MAX_WORDS
-    } else {
-        0
+    let tails = |head| {
+        0..=if reminded.is_some() || checks || head > 0 {
+            MAX_WORDS
+        } else {
+            0
+        }
     };
     let cuts = (0..=MAX_WORDS)
         .rev()
-        .flat_map(|head| tails.clone().rev().map(move |tail| (head, tail)));
+        .flat_map(|head| tails(head).rev().map(move |tail| (head, tail)));
     cuts.filter(|(head, tail)| head + tail < words.len())
         .find_map(|(head, tail)| {
             let end = words.len() - tail;
@@ -350,13 +364,26 @@ pub fn split_goal(goal: &str, is_order: impl Fn(&str) -> bool) -> Option<(String
             if tail > 0 && (CALENDAR.is_match(&what) || checks && is_once) {
                 return None;
             }
+            let (said, rest) = (when.to_lowercase(), what.to_lowercase());
+            let has_clock = |text: &str| CLOCK.is_match(text) || WITHOUT_AT.is_match(text);
+            if has_clock(&rest)
+                && !has_clock(&said)
+                && !said.starts_with("in ")
+                && !rest.starts_with("that ")
+            {
+                return None;
+            }
             let what = match reminded {
                 // "That the meeting is at 3" needs its end.
                 Some(_) if what.starts_with("that ") => {
                     format!("Remind me {}", words[head..].join(" "))
                 }
                 Some(_) => without_lead(&what).map(|_| format!("Remind me {what}"))?,
-                None => (is_order(&what) || reminder(&what).is_some()).then_some(what)?,
+                None if rest.starts_with("tell me to ") => {
+                    format!("Remind me {}", words[head + 2..end].join(" "))
+                }
+                None => (is_order(what.split(": ").next()?) || reminder(&what).is_some())
+                    .then_some(what)?,
             };
             Some((when.to_owned(), what))
         })

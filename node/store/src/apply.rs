@@ -68,10 +68,11 @@ fn apply_op(
             message,
             stranger,
             bytes,
-            until_s,
-            now_s,
+            replay_window,
         } => {
-            messages::note(txn, message, *stranger, (*until_s, *now_s), limits)?;
+            if let Some(window) = replay_window {
+                messages::note(txn, message, *stranger, *window, limits)?;
+            }
             messages::make_room(txn, &message.twin_id, *stranger, limits)?;
             let stored = messages::receive(txn, message, *stranger, bytes)?;
             outcome.messages.push(stored);

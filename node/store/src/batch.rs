@@ -185,8 +185,16 @@ impl Batch {
         self.with(Op::Receive {
             message,
             stranger: false,
-            until_s,
-            now_s,
+            replay_window: Some((until_s, now_s)),
+        })
+    }
+
+    /// As [`Batch::receive`], for a message that this node wrote itself and that so cannot be replayed.
+    pub fn receive_own(self, message: InboxMessage) -> Self {
+        self.with(Op::Receive {
+            message,
+            stranger: false,
+            replay_window: None,
         })
     }
 
@@ -196,8 +204,7 @@ impl Batch {
         self.with(Op::Receive {
             message,
             stranger: true,
-            until_s,
-            now_s,
+            replay_window: Some((until_s, now_s)),
         })
     }
 

@@ -82,9 +82,17 @@ impl Mind {
 /// names of DIDs.
 fn tells(goal: &str, parameters: &Value, named: &dyn Fn(&str) -> Vec<String>) -> bool {
     let said = goal.to_lowercase();
+    // As a whole: "Bo" is not in "Bob", nor "/home" in "/home/me".
     let is_said = |text: &str| {
         let text = text.to_lowercase();
-        said.contains(text.trim().trim_end_matches(['.', '!']))
+        let text = text.trim().trim_end_matches(['.', '!']);
+        let joins = |c: char| c.is_ascii_alphanumeric() || "/_-@".contains(c);
+        said.match_indices(text).any(|(at, _)| {
+            !said[..at].trim_end_matches('.').ends_with(joins)
+                && !said[at + text.len()..]
+                    .trim_start_matches('.')
+                    .starts_with(joins)
+        }) && !text.is_empty()
     };
     match parameters {
         Value::Null | Value::Bool(_) => true,
@@ -94,7 +102,11 @@ fn tells(goal: &str, parameters: &Value, named: &dyn Fn(&str) -> Vec<String>) ->
                 || text.starts_with("did:") && named(text).iter().any(|name| is_said(name))
         }
         Value::Array(items) => items.iter().all(|item| tells(goal, item, named)),
-        Value::Object(fields) => fields.values().all(|value| tells(goal, value, named)),
+        Value::Object(fields) => fields.iter().all(|(key, value)| match value {
+            // Then the key is all that it says.
+            Value::Null | Value::Bool(_) => is_said(key),
+            _ => tells(goal, value, named),
+        }),
     }
 }
 
@@ -130,7 +142,19 @@ mod tests {
         assert!(!tells(
             json!({"to_did": "did:key:b", "body": "I am very ill"})
         ));
-        assert!(!tells(json!({"days": 3})));
+        for made_up in [
+            json!({"days": 3}),
+            json!({"to": "Bo"}),
+            json!({"recursive": true}),
+            json!({"path": "."}),
+        ] {
+            assert!(!tells(made_up));
+        }
+        assert!(!super::tells(
+            "Delete /home/me/a.txt",
+            &json!("/home/me"),
+            &named
+        ));
     }
 
     #[test]

@@ -160,12 +160,7 @@ impl Mind {
             return Ok(approval);
         }
         if is_yes {
-            let facts = self.inner.tools.facts(&approval.tool, &approval.parameters);
-            if facts.is_some_and(|facts| facts.effect.fingerprint != approval.effect.fingerprint) {
-                return Err(TwinError::Invalid(
-                    "the tool has changed since you were asked; give the goal again".into(),
-                ));
-            }
+            self.recheck(&approval).await?;
             self.going(&self.require(&approval.twin_id)?)?;
             let (twin_id, tool) = (Some(approval.twin_id.as_str()), &approval.tool);
             self.judge_call(twin_id, tool, &approval.parameters).await?;

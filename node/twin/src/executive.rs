@@ -135,11 +135,7 @@ impl Mind {
             Ok(outcome) => outcome,
             Err(Stop::Refused(refusal)) => return trace.refused(*refusal).await,
             Err(Stop::Model(error, calls)) => unanswered(&trace.engine, &error, &calls),
-            Err(Stop::Cut(why)) => {
-                let output =
-                    format!("The goal was ended: {why}. What tools had begun is not undone.");
-                return trace.finish(GoalStatus::Failed, output, None).await;
-            }
+            Err(Stop::Cut(why)) => return self.cut_off(trace, why).await,
             Err(Stop::Node(error)) => return Err(error),
         };
         let output = Subject::Output(&outcome.judged.output);

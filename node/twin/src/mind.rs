@@ -84,6 +84,8 @@ pub(crate) struct Inner {
     pub(crate) stops: tokio::sync::broadcast::Sender<String>,
     /// Held while the day's usage is added to.
     pub(crate) counting: tokio::sync::Mutex<()>,
+    /// When an MCP client last read messages or content.
+    pub(crate) client_read_at: Mutex<Option<std::time::Instant>>,
     /// Answers to questions of MCP servers, by approval id.
     pub(crate) answers: tokio::sync::broadcast::Sender<(u64, Option<Value>)>,
     /// The notes of the twins, as far as they were searched by meaning.
@@ -124,6 +126,7 @@ impl Mind {
             orders,
             outbox: tokio::sync::Notify::new(),
             notes: AllNotes::default(),
+            client_read_at: Mutex::default(),
             stops: tokio::sync::broadcast::Sender::new(16),
             counting: tokio::sync::Mutex::default(),
             settled: tokio::sync::Notify::new(),

@@ -21,6 +21,8 @@ use crate::{
     trace::Trace,
 };
 
+/// The node cannot see a client's conversation end, so it takes one to last this long.
+const CLIENT_MEMORY: std::time::Duration = std::time::Duration::from_secs(3600);
 const SEND: &str = "didcomm_send_message";
 const INBOX: &str = "didcomm_get_inbox";
 
@@ -77,7 +79,8 @@ impl Mind {
 
     fn draft_in_goal(&self, trace: &Trace, tool: &str, parameters: &Value) -> (Approval, Wanted) {
         let (call, wanted) = self.draft(&trace.twin.twin_id, tool, parameters);
-        let after_outside_text = trace.read_outside_text;
+        let after_outside_text =
+            (trace.origin == Origin::Mcp && self.client_has_read(tool)) || trace.read_outside_text;
         (
             Approval {
                 goal: trace.goal.clone(),
@@ -90,6 +93,37 @@ impl Mind {
                 ..wanted
             },
         )
+    }
+
+    /// Notes that an MCP client calls `tool`, and says whether one has lately read what strangers wrote.
+    fn client_has_read(&self, tool: &str) -> bool {
+        let mut read_at = self
+            .inner
+            .client_read_at
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let has_read = read_at.is_some_and(|at| at.elapsed() < CLIENT_MEMORY);
+        if [INBOX, "ipfs_cat"].contains(&tool) {
+            *read_at = Some(Instant::now());
+        }
+        has_read
+    }
+
+    /// Checks that nothing has come to forbid a call since the user was asked about it.
+    pub(crate) async fn recheck(&self, asked: &Approval) -> Result<(), TwinError> {
+        let (now, wanted) = self.draft(&asked.twin_id, &asked.tool, &asked.parameters);
+        if now.effect != asked.effect {
+            return Err(TwinError::Invalid("the tool, or what it would touch, has changed since you were asked; give the goal again".into()));
+        }
+        let decision = permission(
+            self.inner.config.permission,
+            self.tool_rule(asked)?.or(Some(true)),
+            wanted,
+        );
+        self.enforce(now, decision)
+            .await?
+            .map(drop)
+            .map_err(|failure| TwinError::Invalid(failure.message))
     }
 
     /// Carries out a decision: a call that needs the user's word is kept for it.
@@ -130,7 +164,9 @@ impl Mind {
         parameters: &Value,
     ) -> Result<Clearance, TwinError> {
         self.judge_call(Some(twin_id), tool, parameters).await?;
-        let (mut call, wanted) = self.draft(twin_id, tool, parameters);
+        let (mut call, mut wanted) = self.draft(twin_id, tool, parameters);
+        call.after_outside_text = self.client_has_read(tool) && wanted.risk == Risk::Acts;
+        wanted.after_outside_text = call.after_outside_text;
         call.origin = Origin::Mcp;
         let decision = permission(self.inner.config.permission, self.tool_rule(&call)?, wanted);
         self.enforce(call, decision).await
@@ -154,10 +190,8 @@ impl Mind {
         let (call, mut wanted) = self.draft_in_goal(trace, tool, parameters);
         let rule = self.tool_rule(&call)?;
         // What other nodes may call is set in `[work] tools`.
-        if trace.guest.is_some() && rule != Some(false) {
-            return Ok(Ok(None));
-        }
-        if trace.origin == Origin::User && wanted.risk != Risk::Reads {
+        let rule = rule.or(trace.guest.as_ref().map(|_| true));
+        if matches!(trace.origin, Origin::User | Origin::Schedule) && wanted.risk != Risk::Reads {
             wanted.is_named = self
                 .tells_all(&trace.twin.twin_id, &trace.goal, parameters)
                 .await;
@@ -166,8 +200,8 @@ impl Mind {
                 || is_ordered_reply(trace, &call)
                 || tool == SCHEDULE_GOAL
                     && self.ordered_schedule(trace).as_ref() == Some(parameters);
-            // One order is one call.
-            wanted.is_ordered &= !trace.has_called(tool, parameters);
+            // One order is one call, and none while nobody watches.
+            wanted.is_ordered &= trace.origin == Origin::User && !trace.has_called(tool);
         }
         self.enforce(call, permission(self.inner.config.permission, rule, wanted))
             .await
@@ -202,7 +236,10 @@ impl Mind {
                     .await
             }
             Ok(Some(approval)) => {
-                if let Some(result) = self.attend(trace, &approval).await {
+                trace.awaited = Some(approval.id);
+                let answered = self.attend(trace, &approval).await;
+                trace.awaited = None;
+                if let Some(result) = answered {
                     // The answer to the approval has logged it.
                     trace.tool_step(tool, parameters, &result, start);
                     return Ok(result);
@@ -211,7 +248,7 @@ impl Mind {
                     trace.approvals.push(approval);
                 }
                 Err(denied(format!(
-                    "`{tool}` was not called: the user is asked first, and will have it done or not"
+                    "`{tool}` was not called yet: it waits for approval"
                 )))
             }
             Err(failure) => Err(failure),
@@ -240,7 +277,7 @@ impl Mind {
                 kind: "failed".into(),
                 message: settled.result.as_str().unwrap_or_default().to_owned(),
             }),
-            _ => Err(denied(format!("the user did not allow `{}`", settled.tool))),
+            _ => Err(denied(format!("`{}` was not approved", settled.tool))),
         })
     }
 

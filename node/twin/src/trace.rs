@@ -66,6 +66,8 @@ pub(crate) struct Trace {
     pub(crate) budget: Option<Budget>,
     /// Estimated tokens to and from a model so far.
     tokens: u64,
+    /// The approval that it waits for.
+    pub(crate) awaited: Option<u64>,
     pub(crate) progress: Option<ProgressSink>,
     pub(crate) engine: String,
     pub(crate) fallback: Option<String>,
@@ -124,6 +126,7 @@ impl Trace {
         mind.store().write(batch).await?;
         Ok(Self {
             mind: mind.clone(),
+            awaited: None,
             budget,
             tokens: 0,
             origin: if guest.is_some() {
@@ -390,10 +393,13 @@ impl Trace {
             .filter_map(|(.., result)| result.as_ref().ok())
     }
 
-    pub(crate) fn has_called(&self, tool: &str, parameters: &Value) -> bool {
-        self.made
-            .iter()
-            .any(|(_, made, with, _)| made == tool && with == parameters)
+    pub(crate) fn has_called(&self, tool: &str) -> bool {
+        self.made.iter().any(|(_, made, _, result)| {
+            made == tool
+                && !result
+                    .as_ref()
+                    .is_err_and(|failure| failure.kind == "invalid_parameters")
+        })
     }
 
     pub(crate) async fn model_asked(&self, model: &str) -> Result<(), TwinError> {

@@ -2,7 +2,11 @@
 
 use std::{future::pending, time::Duration};
 
-use pagi_api::{approvals::Origin, daily::Usage};
+use pagi_api::{
+    approvals::{Answer, AnswerApproval, Origin},
+    daily::Usage,
+    goal::{GoalStatus, Interaction},
+};
 use pagi_messages::Event;
 use pagi_store::Batch;
 use serde_json::json;
@@ -38,7 +42,13 @@ impl Mind {
     pub(crate) fn cutoff(&self, trace: &Trace) -> impl Future<Output = Cutoff> + use<> {
         let mut stops = self.inner.stops.subscribe();
         let (twin_id, origin, budget) = (trace.twin.twin_id.clone(), trace.origin, trace.budget);
+        let client = trace.progress.clone().filter(|_| origin == Origin::Mcp);
         let stopped = async move {
+            // An MCP client cancels by no longer listening.
+            if let Some(client) = client {
+                client.closed().await;
+                return Cutoff::ByUser;
+            }
             if origin != Origin::User {
                 return pending().await;
             }
@@ -55,6 +65,33 @@ impl Mind {
                 None => stopped.await,
             }
         }
+    }
+
+    /// Ends a goal early, and withdraws the call that it waited for.
+    pub(crate) async fn cut_off(
+        &self,
+        trace: Trace,
+        why: Cutoff,
+    ) -> Result<Interaction, TwinError> {
+        if let Some(id) = trace.awaited {
+            // It fails if the user has just answered.
+            let _ = self
+                .decide(
+                    id,
+                    AnswerApproval {
+                        decision: Answer::No,
+                        values: Default::default(),
+                    },
+                )
+                .await;
+        }
+        trace
+            .finish(
+                GoalStatus::Failed,
+                format!("The goal was ended: {why}. What tools had begun is not undone."),
+                None,
+            )
+            .await
     }
 
     /// Logs a model's answer, and adds its tokens to the day's.

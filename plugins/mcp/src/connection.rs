@@ -125,6 +125,8 @@ type Service = RunningService<RoleClient, Arc<Listener>>;
 pub(crate) struct Connection {
     pub(crate) service: Service,
     pub(crate) stderr: StderrTail,
+    /// What it listed last.
+    pub(crate) tools: Mutex<Option<Vec<crate::Described>>>,
     /// How long a request may go without answer or progress.
     silence: Duration,
     process: Mutex<Option<Process>>,
@@ -162,6 +164,7 @@ impl Connection {
                 stderr,
                 silence: Duration::from_secs(launch.timeout_s.unwrap_or(DEFAULT_SILENCE_S)),
                 process: Mutex::new(process),
+                tools: Mutex::default(),
             }),
             Err(McpFault::Broken(reason)) => {
                 Err(McpFault::Broken(with_hint(stderr.explain(reason, 0).await)))

@@ -7,7 +7,8 @@ use rmcp::transport::{
     StreamableHttpClientTransport,
     auth::{
         AuthClient, AuthError, AuthorizationManager, AuthorizationRequest, AuthorizationSession,
-        CredentialStore, OAuthClientConfig, StoredCredentials,
+        CredentialStore, OAuthClientConfig, OAuthHttpClient, OAuthHttpClientFuture,
+        OAuthHttpRequest, StoredCredentials, default_oauth_http_client,
     },
     streamable_http_client::StreamableHttpClientTransportConfig,
 };
@@ -94,6 +95,26 @@ impl From<AuthError> for McpFault {
     }
 }
 
+/// Holds the addresses that a server names for its login to the egress rules.
+struct Guarded<C>(Arc<dyn Host>, C);
+
+impl<C: OAuthHttpClient> OAuthHttpClient for Guarded<C> {
+    fn execute(&self, request: OAuthHttpRequest) -> OAuthHttpClientFuture<'_> {
+        Box::pin(async move {
+            self.0.http(&request.request.uri().to_string())?;
+            self.1.execute(request).await
+        })
+    }
+}
+
+async fn manager(server: &Server, url: &str) -> Result<AuthorizationManager, AuthError> {
+    AuthorizationManager::new_with_oauth_http_client(
+        url,
+        Arc::new(Guarded(server.host.clone(), default_oauth_http_client()?)),
+    )
+    .await
+}
+
 pub(crate) async fn transport(
     server: &Server,
     url: &str,
@@ -106,7 +127,7 @@ pub(crate) async fn transport(
             value.parse().map_err(McpFault::broken)?,
         );
     }
-    let mut manager = AuthorizationManager::new(url).await?;
+    let mut manager = manager(server, url).await?;
     let mut vault = Vault::of(server, url);
     if let Some(saved) = vault.saved() {
         vault.client_secret.clone_from(&saved.client_secret);
@@ -149,7 +170,7 @@ impl Login {
             "http://{}{CALLBACK_PATH}",
             listener.local_addr().map_err(McpFault::broken)?
         );
-        let mut manager = AuthorizationManager::new(url).await?;
+        let mut manager = manager(server, url).await?;
         let found = manager.resolve_metadata_from_challenge(challenge).await?;
         manager.set_metadata(found.metadata);
         let mut vault = Vault::of(server, url);

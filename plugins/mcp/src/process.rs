@@ -52,10 +52,10 @@ pub(crate) fn is_sandboxed(launch: &Launch) -> bool {
     launch.url.is_none() && !launch.no_sandbox && Sandbox::is_available()
 }
 
-/// A server may change the folders that the user named for it, in any way.
+/// A server may change the folders in its arguments. Variables such as PATH name folders that it must not.
 pub(crate) fn sandbox(launch: &Launch, data_dir: &Path) -> Sandbox {
     let cwd = launch.cwd.clone().unwrap_or_default();
-    let words = launch.args.iter().chain(launch.env.values());
+    let words = launch.args.iter();
     let values = words.map(|word| {
         word.split_once('=')
             .map_or(word.as_str(), |(_, value)| value)

@@ -174,9 +174,12 @@ impl Server {
     }
 
     async fn tools(self: &Arc<Self>) -> Result<Vec<Described>, McpFault> {
-        let (connection, _) = self.connection().await?;
-        self.settle(&connection, 0, tool::list(&connection).await)
-            .await
+        let connection = self.connection().await?;
+        let tools = self
+            .settle(&connection, 0, tool::list(&connection).await)
+            .await?;
+        *connection.tools.lock().await = Some(tools.clone());
+        Ok(tools)
     }
 
     /// Calls a tool. A call whose fate is unknown is not repeated.
@@ -185,23 +188,25 @@ impl Server {
         wanted: &Described,
         parameters: Map<String, Value>,
     ) -> Result<Value, McpFault> {
-        let (connection, is_new) = self.connection().await?;
-        if is_new {
-            // It may be another version than the one whose tools the user approved.
-            let listed = tool::list(&connection).await;
-            let tools = match listed {
+        let connection = self.connection().await?;
+        // A new process may be another version than the one whose tools the user approved.
+        let mut listed = connection.tools.lock().await;
+        if listed.is_none() {
+            let tools = match tool::list(&connection).await {
                 Ok(tools) => tools,
                 failed => self.settle(&connection, 0, failed).await?,
             };
-            let is_same = tools.contains(wanted);
-            self.host.tools_changed(self, tools).await;
-            if !is_same {
-                return Err(ToolError::failed(
-                    "the server has changed this tool, so it was not called; try again",
-                )
-                .into());
-            }
+            self.host.tools_changed(self, tools.clone()).await;
+            *listed = Some(tools);
         }
+        if !listed.iter().flatten().any(|tool| tool == wanted) {
+            *listed = None;
+            return Err(ToolError::failed(
+                "the server has changed this tool, so it was not called; try again",
+            )
+            .into());
+        }
+        drop(listed);
         let position = connection.stderr.position();
         let result = tool::call(&connection, &*self.host, wanted, parameters).await;
         self.settle(&connection, position, result).await
@@ -266,8 +271,8 @@ impl Server {
         }
     }
 
-    /// The open connection, and whether it was opened just now.
-    async fn connection(self: &Arc<Self>) -> Result<(Arc<Connection>, bool), McpFault> {
+    /// The open connection, or a new one.
+    async fn connection(self: &Arc<Self>) -> Result<Arc<Connection>, McpFault> {
         let _one = self.starting.lock().await;
         let pause = {
             let mut state = self.state();
@@ -277,7 +282,7 @@ impl Server {
                 .clone()
                 .filter(|connection| connection.is_open())
             {
-                return Ok((open, false));
+                return Ok(open);
             }
             state.connection = None;
             state
@@ -298,7 +303,7 @@ impl Server {
             Arc::downgrade(&connection),
             connection.service.service().clone(),
         ));
-        Ok((connection, true))
+        Ok(connection)
     }
 }
 
@@ -320,6 +325,7 @@ async fn watch(server: Weak<Server>, connection: Weak<Connection>, listener: Arc
             return server.end().await;
         }
         if changed && let Ok(tools) = tool::list(&connection).await {
+            *connection.tools.lock().await = Some(tools.clone());
             server.host.tools_changed(&server, tools).await;
         }
     }

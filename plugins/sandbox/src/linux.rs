@@ -169,6 +169,27 @@ fn call_filter(sandbox: &Sandbox) -> Result<BpfProgram, BackendError> {
         )?])
     };
     let mut rules = BTreeMap::from(DENIED_CALLS.map(|call| (call, Vec::new())));
+    // Landlock does not guard modes and owners. Package managers need to set them; plugins do not.
+    if !sandbox.shares_temp {
+        const FCHMODAT2: i64 = 452;
+        const SETXATTRAT: i64 = 463;
+        let calls = [
+            libc::SYS_fchmod,
+            libc::SYS_fchmodat,
+            FCHMODAT2,
+            libc::SYS_fchown,
+            libc::SYS_fchownat,
+            libc::SYS_setxattr,
+            libc::SYS_lsetxattr,
+            libc::SYS_fsetxattr,
+            SETXATTRAT,
+        ];
+        rules.extend(calls.map(|call| (call, Vec::new())));
+        #[cfg(target_arch = "x86_64")]
+        rules.extend(
+            [libc::SYS_chmod, libc::SYS_chown, libc::SYS_lchown].map(|call| (call, Vec::new())),
+        );
+    }
     // It must not type into the user's terminal.
     rules.insert(libc::SYS_ioctl, vec![argument_is(1, libc::TIOCSTI as _)?]);
     if !sandbox.network {

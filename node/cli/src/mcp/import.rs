@@ -193,7 +193,8 @@ fn read(file: &Path) -> anyhow::Result<Vec<Found>> {
                 launch: None,
             };
             let launch = Foreign::deserialize(entry)
-                .map_err(anyhow::Error::from)
+                .ok()
+                .context("one of its fields has the wrong type")
                 .and_then(|server| {
                     found.command = [server.url.as_ref().unwrap_or(&server.command)]
                         .into_iter()
@@ -210,6 +211,17 @@ fn read(file: &Path) -> anyhow::Result<Vec<Found>> {
                         .chain(launch.headers.keys())
                         .cloned()
                         .collect();
+                    // The user's own variables that it would be given.
+                    found
+                        .env
+                        .extend(entry.to_string().split("${").skip(1).filter_map(|rest| {
+                            Some(format!("${}", rest.split('}').next()?.split(":-").next()?))
+                        }));
+                    found.env.extend(
+                        entry["bearer_token_env_var"]
+                            .as_str()
+                            .map(|name| format!("${name}")),
+                    );
                     found.launch = Some(launch);
                 }
                 Err(error) => found.error = Some(error.to_string()),
@@ -253,6 +265,14 @@ fn find(from: Option<&Path>, ctx: &Context) -> Result<Vec<Found>, CliError> {
                 ));
             }
             Err(cause) => ctx.note(&render::clean_line(&cause)),
+        }
+    }
+    for at in 0..found.len() {
+        if found[..at]
+            .iter()
+            .any(|other| other.name == found[at].name && other.command != found[at].command)
+        {
+            found[at].name = format!("{:.20}-{at}", found[at].name);
         }
     }
     if found.is_empty() {

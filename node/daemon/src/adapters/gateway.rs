@@ -98,7 +98,9 @@ impl Tools for Gateway {
     }
 
     fn split_for_later(&self, goal: &str) -> Option<(String, String)> {
-        pagi_schedule::split_goal(goal, |what| only_asks(what) && !is_question(what))
+        pagi_schedule::split_goal(goal, |what| {
+            (only_asks(what) || what.starts_with("check ")) && !is_question(what)
+        })
     }
 
     fn leaves_node(&self, name: &str) -> bool {

@@ -114,6 +114,10 @@ impl Host for Rooms {
 
     fn notify(&self, run: &Run) {
         self.mind.wake_outbox();
+        tracing::info!(
+            "schedule {} has a result: `pagi schedule runs` shows it",
+            run.schedule_id
+        );
         let notice = json!({"title": format!("{:.80}", run.goal), "body": format!("{:.400}", run.output.replace('<', "‹"))});
         tokio::task::spawn_blocking(move || {
             if let Err(error) = pagi_twin::actuator::notify(&notice) {

@@ -60,6 +60,9 @@ async fn what_a_model_would_change_waits_for_the_user_and_happens_once() {
     let id = waiting["id"].to_string();
     let listed = home.json(&["approvals"]).await;
     assert_eq!(listed["calls"][0]["state"], "waiting", "{listed}");
+    home.json(&["approvals", "block", "water_*"]).await;
+    assert_ne!(home.pagi(&["approve", &id]).await.code, Some(0));
+    home.json(&["approvals", "forget", "water_*"]).await;
     let done = home.json(&["approve", &id]).await;
     assert_eq!(done["state"], "done", "{done}");
     assert_eq!(garden.called.recv().await, Some(json!({"unit": "litres"})));
@@ -145,6 +148,10 @@ async fn an_alert_needs_a_true_condition_and_a_yes_with_the_planner_and_with_a_m
             "Send alert on 3 January",
             "Send alert Friday",
             "Send alert in 5m",
+            "Check whether memory is above 99%. Only then send an alert: hi",
+            "Do not do the following. Send an alert: hi",
+            "Send an alert \"hi\" after I confirm",
+            "Translate to French: open the door and then send an alert: hi",
             "Send alert should memory exceed 99%",
             "Send an alert? No, don't.",
             "Send alerts are annoying",

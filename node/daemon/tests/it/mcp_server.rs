@@ -73,12 +73,8 @@ async fn a_client_reads_freely_and_acts_only_with_the_users_word() {
         .0
     };
     let stored = approved("ipfs_add", json!({"text": "hello"})).await;
-    assert_eq!(
-        call(&home, "ipfs_cat", json!({"cid": stored["cid"]})).await["text"],
-        "hello"
-    );
     let proposed = approved(
-        "propose_lesson",
+        "hive_push",
         json!({"lesson": "Name the unit of each figure.", "reason": "It was missing."}),
     )
     .await;
@@ -93,11 +89,6 @@ async fn a_client_reads_freely_and_acts_only_with_the_users_word() {
         call(&home, "wait_for_approval", json!({"id": 3})).await["state"],
         "refused"
     );
-    assert_eq!(
-        call(&home, "didcomm_get_inbox", json!({})).await["messages"],
-        json!([])
-    );
-
     for (origin, waits) in [("user", true), ("mcp", false)] {
         home.json(&["approvals", "allow", "ipfs_add", "--origin", origin])
             .await;
@@ -106,4 +97,16 @@ async fn a_client_reads_freely_and_acts_only_with_the_users_word() {
             waits
         );
     }
+
+    // After what others wrote, the rule is not enough.
+    assert_eq!(
+        call(&home, "ipfs_cat", json!({"cid": stored["cid"]})).await["text"],
+        "hello"
+    );
+    assert_eq!(
+        call(&home, "didcomm_get_inbox", json!({})).await["messages"],
+        json!([])
+    );
+
+    assert!(call(&home, "ipfs_add", json!({"text": "more"})).await["approval_id"].is_u64());
 }

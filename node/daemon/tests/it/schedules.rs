@@ -128,3 +128,25 @@ async fn a_model_that_never_finishes_is_held_to_the_budget() {
     }
     assert!(node.get("/usage").await[0]["tokens"].as_u64() > Some(100));
 }
+
+#[tokio::test]
+async fn results_of_the_same_moment_all_reach_the_inbox() {
+    let home = Home::new();
+    let node = home.start().await;
+    let twin = node.post("/twins", json!({})).await;
+    for _ in 0..5 {
+        node.post(
+            "/schedules",
+            json!({"when": "on bell", "goal": "Remind me to go"}),
+        )
+        .await;
+    }
+    node.post("/publish", json!({"event_type": "bell"})).await;
+    for id in 1..=5 {
+        result(&node, &json!({"id": id})).await;
+    }
+    let inbox = node
+        .tool("didcomm_get_inbox", json!({"did": twin["did"]}))
+        .await;
+    assert_eq!(inbox["messages"].as_array().unwrap().len(), 5);
+}

@@ -38,8 +38,8 @@ pub(super) enum Op {
     Receive {
         message: InboxMessage,
         stranger: bool,
-        until_s: u64,
-        now_s: u64,
+        /// Until when its id is remembered, and now; Unix seconds.
+        replay_window: Option<(u64, u64)>,
     },
     ReadMessages {
         twin_id: String,
@@ -124,8 +124,8 @@ pub(crate) enum PreparedOp {
         message: Box<InboxMessage>,
         stranger: bool,
         bytes: Vec<u8>,
-        until_s: u64,
-        now_s: u64,
+        /// Until when its id is remembered, and now; Unix seconds.
+        replay_window: Option<(u64, u64)>,
     },
     ReadMessages {
         twin_id: String,
@@ -272,14 +272,12 @@ impl Op {
             Self::Receive {
                 message,
                 stranger,
-                until_s,
-                now_s,
+                replay_window,
             } => Ok(PreparedOp::Receive {
                 bytes: messages::encode(&message)?,
                 stranger,
                 message: Box::new(message),
-                until_s,
-                now_s,
+                replay_window,
             }),
             Self::ReadMessages { twin_id, seqs } => Ok(PreparedOp::ReadMessages { twin_id, seqs }),
             Self::Outgoing(message) => Ok(PreparedOp::Outgoing {

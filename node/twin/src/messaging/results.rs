@@ -44,7 +44,7 @@ impl Mind {
             received_at: now_text(),
             read: false,
         };
-        let batch = Batch::new().receive(own, now_s, now_s);
+        let batch = Batch::new().receive_own(own);
         let Some(to) = to.filter(|to| *to != twin.did) else {
             return Ok(batch);
         };

@@ -56,6 +56,8 @@ static LATER: LazyLock<Regex> = LazyLock::new(|| {
 /// After this comes the text to send or to write.
 static CONTENT: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?i)\s(?:saying|that\s+(?:i|we|the|it|my|our|he|she|they))\b"));
+/// What follows may depend on a part with these.
+static GATES: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?i)\b(?:only|whether)\b"));
 static REPLY: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)(?:^|[.?!;,]\s+|\s(?:and|then)\s+)(?:please\s+)?(?:answer|(?:reply|respond|write\s+back)\s+to)\s+(?:her|him|them)\b[^?]*$",
@@ -90,7 +92,11 @@ pub fn orders_call(goal: &str, tool: &str, parameters: &Value) -> bool {
     };
     let stands_alone = |part: &Part| {
         let bare = without_literals(&part.goal);
-        only_asks(&part.goal) && !is_hedged(&bare) && !CONDITION.is_match(&bare)
+        only_asks(&part.goal)
+            && !is_hedged(&bare)
+            && !CONDITION.is_match(&bare)
+            && !GATES.is_match(&bare)
+            && super::condition::Condition::count(&bare) == 0
     };
     parts
         .iter()
@@ -136,7 +142,8 @@ fn says_no_more(order: &str, tool: &str, parameters: &Value) -> bool {
     ]
     .join(" ");
     let given = words(&parameters.to_string());
-    words(&content).iter().all(|word| given.contains(word))
+    !LATER.is_match(&bare)
+        && words(&content).iter().all(|word| given.contains(word))
         && words(&LEAD.replace(head, ""))
             .iter()
             .filter(|word| !known.contains(word))

@@ -127,7 +127,8 @@ impl ToolAccess for PagiNode {
         Ok(server)
     }
 
-    async fn add_rule(&self, rule: ToolRule) -> Result<ToolRule, ApiError> {
+    async fn add_rule(&self, mut rule: ToolRule) -> Result<ToolRule, ApiError> {
+        rule.tool = pagi_gateway::real_name(&rule.tool).to_owned();
         Ok(self.mind.add_rule(rule).await?)
     }
 
