@@ -21,8 +21,9 @@
 
 mod apply;
 pub mod batch;
+pub mod deferred;
 mod documents;
-pub mod error;
+mod error;
 mod events;
 mod file;
 pub mod messages;

@@ -16,6 +16,7 @@ use tokio::sync::{broadcast, mpsc, oneshot};
 
 use crate::{
     batch::{Batch, BatchOutcome, Prepared},
+    deferred::Backlog,
     error::StoreError,
     file,
     model::{
@@ -49,8 +50,6 @@ struct Inner {
     live: broadcast::WeakSender<LoggedEvent>,
     writer: Option<JoinHandle<()>>,
     outsiders: Mutex<Outsiders>,
-    /// What [`Store::log_soon`] has gathered. Held while that is written.
-    deferred: tokio::sync::Mutex<Option<Prepared>>,
 }
 
 impl Drop for Inner {
@@ -117,7 +116,7 @@ impl Store {
             queue: Some(queue),
             live: weak,
             writer: Some(writer),
-            deferred: tokio::sync::Mutex::default(),
+
             outsiders: Mutex::new(Outsiders::new(Instant::now())),
         };
         Ok(Self {
@@ -129,7 +128,6 @@ impl Store {
     /// also where another handle asked for it. Every later call gives [`StoreError::Closed`], and
     /// subscribers see the end.
     pub async fn close(&self) {
-        self.flush().await;
         if let Some(queue) = &self.inner.queue {
             // An error says that the store is closed or closing.
             let _ = queue.send(Command::Close).await;
@@ -175,9 +173,7 @@ impl Store {
             }
             false => batch,
         };
-        let batch = batch.prepare()?;
-        self.flush().await;
-        self.commit(batch).await
+        self.commit(batch.prepare()?).await
     }
 
     /// Logs something that changed nothing, without waiting for the disk. It is written within a tenth of a second and
@@ -188,28 +184,31 @@ impl Store {
     pub async fn log_soon(&self, event: Event, audit: AuditRecord) -> Result<(), StoreError> {
         const DELAY: std::time::Duration = std::time::Duration::from_millis(100);
         let batch = Batch::new().event(event).audit(audit).prepare()?;
-        let mut deferred = self.inner.deferred.lock().await;
-        if let Some(gathered) = &mut *deferred {
-            gathered.bytes += batch.bytes;
-            gathered.ops.extend(batch.ops);
-            return Ok(());
+        let backlog = self.inner.shared.deferred().add(batch);
+match backlog {
+            Backlog::Started => {
+                let store = self.clone();
+                tokio::spawn(async move {
+                    tokio::time::sleep(DELAY).await;
+                    store.flush().await;
+                });
+            }
+            Backlog::Growing => {}
+            Backlog::Full => self.flush().await,
         }
-        *deferred = Some(batch);
-        let store = self.clone();
-        tokio::spawn(async move {
-            tokio::time::sleep(DELAY).await;
-            store.flush().await;
-        });
         Ok(())
     }
 
     /// Writes what [`Store::log_soon`] has gathered, so that reads see it.
     pub async fn flush(&self) {
-        let mut deferred = self.inner.deferred.lock().await;
-        if let Some(batch) = deferred.take()
-            && let Err(error) = self.commit(batch).await
+        if self.inner.shared.deferred().is_written() {
+            return;
+        }
+        let (done, flushed) = oneshot::channel();
+        if let Some(queue) = &self.inner.queue
+            && queue.send(Command::Flush(done)).await.is_ok()
         {
-            tracing::warn!(%error, "calls were not logged");
+            let _ = flushed.await;
         }
     }
 

@@ -8,7 +8,7 @@
 use std::{
     fs::File,
     panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, OnceLock, PoisonError, RwLock},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock},
 };
 
 use redb::{Database, ReadTransaction, ReadableDatabase};
@@ -17,6 +17,7 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use crate::{
     apply::{apply, trim},
     batch::{BatchOutcome, Prepared, PreparedOp},
+    deferred::Deferred,
     error::StoreError,
     model::{LoggedEvent, StoreLimits},
     tables,
@@ -32,6 +33,8 @@ const MAX_GROUP_BYTES: usize = 8 * 1024 * 1024;
 pub(crate) enum Command {
     /// To write a batch and answer after the commit.
     Write(Job),
+    /// To answer once the deferred records are committed.
+    Flush(oneshot::Sender<()>),
     /// To do what is queued and end.
     Close,
 }
@@ -53,6 +56,7 @@ pub(crate) struct Shared {
     pub(crate) closed: watch::Sender<bool>,
     /// What closed it, where nobody asked for that.
     pub(crate) failure: OnceLock<StoreError>,
+    deferred: Mutex<Deferred>,
 }
 
 impl Shared {
@@ -61,7 +65,12 @@ impl Shared {
             db: RwLock::new(Some(db)),
             closed: watch::Sender::new(false),
             failure: OnceLock::new(),
+            deferred: Mutex::default(),
         })
+    }
+
+    pub(crate) fn deferred(&self) -> MutexGuard<'_, Deferred> {
+        self.deferred.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Begins a snapshot.
@@ -139,12 +148,14 @@ impl Writer {
     fn work(&mut self) {
         while let Some(command) = self.queue.blocking_recv() {
             let mut group = Vec::new();
+            let mut flushes = Vec::new();
             let mut bytes = 0;
             let mut next = Some(command);
             while let Some(command) = next.take() {
                 match command {
                     // From here on nothing is queued, and what was is still received.
                     Command::Close => self.queue.close(),
+                    Command::Flush(done) => flushes.push(done),
                     Command::Write(job) => {
                         bytes += job.batch.bytes;
                         group.push(job);
@@ -154,12 +165,28 @@ impl Writer {
                     next = self.queue.try_recv().ok();
                 }
             }
-            if !group.is_empty() {
-                self.commit(group);
+            self.commit_with_deferred(group);
+            for done in flushes {
+                let _ = done.send(());
             }
             if self.shared.failure.get().is_some() {
                 self.queue.close();
             }
+        }
+    }
+
+    /// Deferred records go first, since they are older than the writes that followed them.
+    fn commit_with_deferred(&self, mut group: Vec<Job>) {
+        let (reply, mut logged) = oneshot::channel();
+        if let Some(batch) = self.shared.deferred().take() {
+            group.insert(0, Job { batch, reply });
+        }
+        if !group.is_empty() {
+            self.commit(group);
+        }
+        self.shared.deferred().committed();
+        if let Ok(Err(error)) = logged.try_recv() {
+            tracing::warn!(%error, "calls were not logged");
         }
     }
 
@@ -345,6 +372,23 @@ mod tests {
         // An earlier snapshot does not see it.
         let table = before.open_table(tables::EVENTS.definition()).unwrap();
         assert_eq!(redb::ReadableTableMetadata::len(&table).unwrap(), 0);
+    }
+
+    #[tokio::test]
+    async fn deferred_records_keep_their_place_and_survive_closing() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(dir.path()).unwrap();
+        let audit = || crate::AuditRecord::new("2026-01-01T00:00:00Z", "user", "tool_call", "ok");
+        let mut live = store.subscribe();
+        store.log_soon(event("flushed"), audit()).await.unwrap();
+        store.flush().await;
+        assert_eq!(live.try_recv().unwrap().seq, 1);
+        store.log_soon(event("before"), audit()).await.unwrap();
+        assert_eq!(store.append_event(event("durable")).await.unwrap(), 3);
+        store.log_soon(event("last"), audit()).await.unwrap();
+        store.close().await;
+        let store = Store::open(dir.path()).unwrap();
+        assert_eq!(store.append_event(event("next")).await.unwrap(), 5);
     }
 
     /// A disk at whose end there is a panic.
