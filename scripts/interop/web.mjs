@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { connect } from 'node:tls';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import axe from 'axe-core';
@@ -20,7 +21,7 @@ const ALERT = 'If memory usage is above 0%, send an alert';
 const MARKUP = '<img src=x onerror="document.title=1"><b>Hello</b>';
 const [DESK, PHONE] = [{ width: 1200, height: 840 }, { width: 375, height: 740 }];
 const scratch = mkdtempSync(join(tmpdir(), 'pagi-web-'));
-const [children, faults, alerts, assets] = [[], [], [], new Set(['/ui/icon.svg'])];
+const [children, faults, alerts, assets] = [[], [], [], new Set(['/ui/icon.svg', '/ui/icon-192.png', '/ui/icon-512.png'])];
 // The user's own node and model stay out of this.
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('PAGI_')));
 
@@ -49,8 +50,9 @@ async function startNode(name, args, control = '127.0.0.1:0', more = {}) {
     assert(response.ok, `${path}: ${await response.clone().text()}`);
     return response.json();
   }
-  const login = async () => JSON.parse((await promisify(execFile)(PAGI, [...common, 'ui', '--no-open'], { env })).stdout).url;
-  return { ...ready, child, api, login };
+  const pagi = async (...words) => JSON.parse((await promisify(execFile)(PAGI, [...common, ...words], { env })).stdout);
+  const login = async (...words) => (await pagi('ui', '--no-open', ...words)).url;
+  return { ...ready, child, api, pagi, login };
 }
 
 const stopNode = child => child.kill() && once(child, 'exit');
@@ -64,10 +66,17 @@ async function cpuPercent({ child }) {
 }
 
 const browser = await chromium.launch({ executablePath: CHROMIUM, args: ['--disable-gpu', '--disable-quic'] });
-const page = await browser.newPage({ viewport: DESK });
-page.on('pageerror', error => faults.push(`script: ${error.stack}`));
-page.on('console', message => /Content.Security.Policy/.test(message.text()) && faults.push(message.text()));
-page.on('request', request => /document|script|stylesheet/.test(request.resourceType()) && assets.add(new URL(request.url()).pathname));
+async function newPage(options) {
+  const made = await browser.newPage(options);
+  made.on('pageerror', error => faults.push(`script: ${error.stack}`));
+  made.on('console', message => /Content.Security.Policy/.test(message.text()) && faults.push(message.text()));
+  made.on('response', response => response.status() === 403 && faults.push(`asked for what is not granted: ${response.url()}`));
+  made.on('request', request => /document|script|stylesheet/.test(request.resourceType()) && assets.add(new URL(request.url()).pathname));
+  return made;
+}
+const desk = await newPage({ viewport: DESK });
+// The one that the helpers below act on.
+let page = desk;
 
 const find = (selector, hasText) => page.locator(selector, { hasText }).first();
 const see = (selector, text) => find(selector, text).waitFor();
@@ -77,6 +86,7 @@ const type = (label, text) => page.locator('main, dialog').getByLabel(label).las
 const confirm = async name => { await press(name, find('dialog')); await gone('dialog'); };
 const give = async goal => { await type('Goal', goal); await press('Send'); };
 const idle = () => see('.composer .primary:not([aria-disabled])');
+const offered = () => page.locator('nav a:not([hidden])').evaluateAll(links => links.map(a => a.hash.slice(2)));
 
 async function open(name) {
   await find(`nav [href="#/${name}"]`).click();
@@ -286,6 +296,69 @@ const day = {
     await type('small-model', '3');
     await see('td:last-child', /\d/);
     await inspect('cost');
+  },
+  async 'a phone is paired from the settings'() {
+    await page.goto(await node.login('settings'));
+    await find('summary', 'Network').click();
+    await type('IP address', '127.0.0.1');
+    await press('Pair a phone');
+    await see('.pairing img');
+    await inspect('pairing');
+    const [link, fingerprint] = await page.locator('.pairing code').allTextContents();
+    const socket = connect({ host: '127.0.0.1', port: new URL(link).port, rejectUnauthorized: false });
+    await once(socket, 'secureConnect');
+    assert.equal(socket.getPeerCertificate().fingerprint256, fingerprint);
+    socket.destroy();
+    page = await newPage({ viewport: PHONE, hasTouch: true, ignoreHTTPSErrors: true });
+    await page.goto(link);
+    await see('.empty', 'Nothing waits');
+    assert.deepEqual(await offered(), ['approvals', 'settings']);
+    await desk.locator('.pairing').waitFor({ state: 'detached' });
+  },
+  async 'after a restart the phone answers an approval, and is thrown out'() {
+    await stopNode(node.child);
+    await see('#notice', 'does not answer');
+    node = await startNode('first', ['run'], new URL(node.control).host);
+    await see('[data-link=live]');
+    await node.api(`/interact/${twin.twin_id}`, { goal: ALERT });
+    await see('.approval', 'send_alert');
+    await inspect('paired');
+    await page.setViewportSize(PHONE);
+    assert.deepEqual(await page.locator('.approval button').allTextContents(), ['Allow once', 'Refuse']);
+    await Promise.all([page.waitForResponse('**/approvals/*'), find('button', 'Allow once').tap()]);
+    await gone('.approval');
+    assert.equal(alerts.length, 2);
+    await node.pagi('phone', 'remove', 'phone');
+    await see('h1', 'This phone is not paired');
+    await inspect('unpaired');
+    assert.equal((await node.pagi('phone', 'list')).url, null);
+    await page.close();
+    page = desk;
+  },
+  async 'other users see what they were granted, and log out'() {
+    for (const [name, options, pages] of [
+      ['reader', [], PAGES.filter(name => !['talk', 'tools'].includes(name))],
+      ['asker', ['--rights=ask'], ['talk', 'settings']],
+      ['anna', ['--rights=read,ask,approve', '--twin=Ada'], [...PAGES.slice(0, 5), 'settings']],
+    ]) {
+      const { token } = await node.pagi('token', 'create', name, ...options);
+      await page.goto(await node.login('settings', '--control', node.control, '--token', token));
+      await see('main', `logged in as ${name}`);
+      assert.deepEqual(await offered(), pages);
+      for (const one of pages) {
+        await open(one);
+        if (one === 'talk') await give(`What is ${name.length} * 111?`).then(() => see('.answer', String(name.length * 111)));
+      }
+      const headers = { authorization: `Bearer ${await page.evaluate(() => localStorage.token)}` };
+      await press('Log out');
+      await see('h1', 'Log in from your terminal');
+      assert.equal((await fetch(`${node.control}/whoami`, { headers })).status, 401);
+    }
+    await page.goto(await node.login('settings'));
+    await press('Revoke', find('.row', 'asker'));
+    await confirm('Revoke');
+    await gone('.row', 'asker');
+    await inspect('tokens');
   },
 };
 

@@ -4,6 +4,7 @@
 //! The REST router, the command line and the node itself share these types, so that none of them
 //! has to know another.
 
+pub mod access;
 pub mod approvals;
 mod clock;
 pub mod content;
@@ -22,6 +23,7 @@ pub mod swarm;
 pub mod tools;
 pub mod trust;
 pub mod twins;
+pub mod updates;
 pub mod work;
 
 pub use clock::{now_ms, now_text};

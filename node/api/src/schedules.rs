@@ -137,9 +137,26 @@ pub struct Run {
     pub status: RunStatus,
     /// The result, or why there is none.
     pub output: String,
+    /// The first of the events that started it: its type and subject.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+    /// The approvals that its calls wait or waited for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub approvals: Vec<u64>,
     /// Why the result has not gone everywhere it should.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delivery_error: Option<String>,
+}
+
+impl Run {
+    /// The result, with the event that started the run.
+    #[must_use]
+    pub fn text(&self) -> String {
+        match &self.cause {
+            Some(cause) => format!("{} (after {cause})", self.output),
+            None => self.output.clone(),
+        }
+    }
 }
 
 /// The schedules of a node. A change is durable when its call returns.

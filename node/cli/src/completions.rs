@@ -1,4 +1,4 @@
-//! `pagi completions`.
+//! `pagi completions` and `pagi manpages`.
 
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
@@ -22,4 +22,13 @@ pub fn completions(args: &CompletionsArgs, ctx: &Context) -> anyhow::Result<()> 
         &json!({ "shell": args.shell.to_string(), "script": script }),
         || script.clone(),
     )
+}
+
+/// Writes a manual page for each command.
+pub fn manpages(folder: &std::path::Path, ctx: &Context) -> anyhow::Result<()> {
+    std::fs::create_dir_all(folder)?;
+    clap_mangen::generate_to(Cli::command(), folder)?;
+    ctx.show(&json!({"folder": folder.to_string_lossy()}), || {
+        format!("the manual pages are in {}", folder.display())
+    })
 }

@@ -96,7 +96,8 @@ pub const TEMPLATE: &str = r#"# Settings of this pagi node. Every line shows a d
 "#;
 
 /// The variables that the program reads, beside those of plugins.
-const VARIABLES: [&str; 11] = [
+const VARIABLES: [&str; 12] = [
+    pagi_update::LAUNCH_VARIABLE,
     "PAGI_CONTROL",
     "PAGI_DATA_DIR",
     "PAGI_LLM_API_KEY",

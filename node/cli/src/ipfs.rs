@@ -1,6 +1,6 @@
 //! `pagi ipfs`: files, folders and documents by content id.
 
-mod add;
+pub mod add;
 mod get;
 pub(crate) mod progress;
 

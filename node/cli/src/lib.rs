@@ -10,6 +10,7 @@ mod act;
 mod approvals;
 mod artifact;
 mod ask;
+mod c_library;
 mod client;
 mod completions;
 pub mod config;
@@ -23,7 +24,6 @@ mod error;
 mod events;
 mod folder;
 mod halt;
-mod heap;
 mod ipfs;
 mod key;
 mod launch;
@@ -38,11 +38,13 @@ mod names;
 mod pairs;
 pub mod passphrase;
 mod peers;
+mod phone;
 mod playbook;
 mod plugin;
 pub mod render;
 pub mod schedule;
 mod select;
+mod service;
 mod skill;
 mod status;
 mod store_advice;
@@ -55,6 +57,7 @@ mod token;
 mod tool;
 mod twin;
 mod ui;
+mod update;
 
 use std::{ffi::OsString, process::ExitCode};
 
@@ -159,6 +162,15 @@ enum Command {
     Schedule(schedule::ScheduleCommand),
     /// Open the web interface
     Ui(ui::UiArgs),
+    /// Pair a phone, to answer approvals from there
+    #[command(subcommand)]
+    Phone(phone::PhoneCommand),
+    /// Run the node in the background, from login on
+    #[command(subcommand)]
+    Service(service::ServiceCommand),
+    /// Signed updates through the swarm
+    #[command(subcommand)]
+    Update(update::UpdateCommand),
     /// The folders that twins may work in
     #[command(subcommand)]
     Folder(folder::FolderCommand),
@@ -222,10 +234,16 @@ enum Command {
     Events(events::EventsArgs),
     /// Show who did what: tool calls, refusals, acts of the Master Orchestrator
     Audit(events::AuditArgs),
-    /// Print the token that TCP callers of the control API need
-    Token,
+    /// Print the token of the control API, or manage tokens for others
+    Token(token::TokenArgs),
     /// Print a completion script for a shell
     Completions(completions::CompletionsArgs),
+    /// Write manual pages into a folder
+    #[command(hide = true)]
+    Manpages {
+        /// The folder
+        folder: std::path::PathBuf,
+    },
 }
 
 /// Parses the command line, runs the command and gives the exit code.
@@ -302,6 +320,7 @@ fn bad_usage(error: &clap::Error) -> CliError {
 }
 
 fn start(cli: Cli, program: &dyn NodeProgram) -> anyhow::Result<()> {
+    c_library::resolve_without_modules();
     let ctx = Context::new(cli.global)?;
     let starts_a_node = matches!(
         cli.command,
@@ -312,7 +331,7 @@ fn start(cli: Cli, program: &dyn NodeProgram) -> anyhow::Result<()> {
     } else {
         tokio::runtime::Builder::new_current_thread()
     };
-    heap::share_one();
+    c_library::share_one_heap();
     // Four are enough for a node, on machines with many cores too; each has memory of its own.
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     builder.worker_threads(cores.min(4));
@@ -347,6 +366,9 @@ async fn dispatch(
         Command::Deny(args) => approvals::decide(args, false, ctx).await,
         Command::Schedule(command) => schedule::schedule(command, ctx).await,
         Command::Ui(args) => ui::ui(args, ctx).await,
+        Command::Service(command) => service::service(command, ctx).await,
+        Command::Update(command) => update::update(command, ctx, program).await,
+        Command::Manpages { folder } => completions::manpages(&folder, ctx),
         Command::Folder(command) => folder::folder(command, ctx).await,
         Command::Skill(command) => skill::skill(command, ctx).await,
         Command::Plan(args) => ask::plan(args, ctx).await,
@@ -374,7 +396,8 @@ async fn dispatch(
         },
         Command::Events(args) => events::events(args, ctx).await,
         Command::Audit(args) => events::audit(args, ctx).await,
-        Command::Token => token::token(ctx),
+        Command::Token(args) => token::token(args, ctx).await,
+        Command::Phone(command) => phone::phone(command, ctx).await,
         Command::Completions(args) => completions::completions(&args, ctx),
     }
 }

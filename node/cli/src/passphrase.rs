@@ -29,6 +29,18 @@ pub struct Source {
 }
 
 impl Source {
+    fn is_terminal(&self) -> bool {
+        self.file.is_none()
+            && std::env::var(VARIABLE).unwrap_or_default().is_empty()
+            && command().is_none()
+    }
+
+    /// Whether the node in `data_dir` cannot start unless somebody types.
+    #[must_use]
+    pub fn must_be_typed(&self, data_dir: &Path) -> bool {
+        self.is_terminal() && KeyStore::needs_passphrase(&data_dir.join("keys"))
+    }
+
     /// The passphrase, asked for with `what` where somebody is there to ask.
     ///
     /// # Errors
@@ -53,14 +65,11 @@ impl Source {
     /// # Errors
     /// [`CliError`] where there is none, it is too short, or the two differ.
     pub fn get_new(&self, what: &str) -> Result<Passphrase, CliError> {
-        let asked = self.file.is_none()
-            && std::env::var(VARIABLE).unwrap_or_default().is_empty()
-            && command().is_none();
         let first = self.get(what)?;
         first
             .check()
             .map_err(|error| CliError::usage(error.to_string(), "choose a longer one"))?;
-        if asked && !first.is(&ask("The same again: ")?) {
+        if self.is_terminal() && !first.is(&ask("The same again: ")?) {
             return Err(CliError::usage(
                 "the two passphrases differ",
                 "try again; nothing has changed",

@@ -62,7 +62,8 @@ pub enum PluginCommand {
 pub async fn plugin(command: PluginCommand, ctx: &Context) -> anyhow::Result<()> {
     match command {
         PluginCommand::New { name, language } => new::run(&name, &language, ctx),
-        PluginCommand::List => {
+        PluginCommand::Install { folder, .. } if folder.as_os_str() == "updater" && !folder.exists() => ctx.show(&serde_json::json!({"name": "updater", "built_in": true}), || "`check_update` and `apply_update` are built in; `pagi update trust DID` turns them on".to_owned()),
+PluginCommand::List => {
             let plugins: Vec<Plugin> = ctx.client()?.get("/plugins").await?;
             ctx.show(&plugins, || list(ctx, &plugins))
         }

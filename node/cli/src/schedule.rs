@@ -217,7 +217,7 @@ fn results(runs: &[Run]) -> String {
         format!(
             "{}\n{}",
             render::dim(&render::clean_line(&head)),
-            render::clean_text(&format!("{}{error}", run.output))
+            render::clean_text(&format!("{}{error}", run.text()))
         )
     });
     shown.collect::<Vec<_>>().join("\n\n")

@@ -1,8 +1,10 @@
 //! `pagi status`.
 
 use pagi_api::{
+    approvals::{ApprovalState, Approvals},
     membership::Membership,
     swarm::{KnownTwin, MoView, NodeInfo, SwarmView},
+    updates::UpdateStatus,
 };
 use serde_json::json;
 
@@ -32,7 +34,26 @@ pub async fn status(ctx: &Context) -> anyhow::Result<()> {
         "mo": mo,
         "membership": membership,
     });
-    ctx.show(&document, || glance(&node, &swarm, &mo, &membership))
+    let mut text = glance(&node, &swarm, &mo, &membership)
+        .trim_end()
+        .to_owned();
+    // A token may lack the right to see these.
+    if let Ok(Approvals { calls, .. }) = client.get("/approvals").await
+        && calls
+            .iter()
+            .any(|call| call.state == ApprovalState::Waiting)
+    {
+        text += "\n\nCalls wait for your word: `pagi approvals` shows them.";
+    }
+    if let Ok(updates) = client.get::<UpdateStatus>("/updates").await
+        && updates.policy.publisher.is_some()
+    {
+        text += &format!(
+            "\n\n{}",
+            render::clean_text(&crate::update::describe(&updates))
+        );
+    }
+    ctx.show(&document, || text)
 }
 
 fn glance(node: &NodeInfo, swarm: &SwarmView, mo: &MoView, membership: &Membership) -> String {

@@ -9,9 +9,25 @@ use pagi_api::daily::Login;
 
 use crate::Context;
 
+const PAGES: [&str; 10] = [
+    "talk",
+    "approvals",
+    "schedules",
+    "messages",
+    "memory",
+    "tools",
+    "swarm",
+    "playbook",
+    "usage",
+    "settings",
+];
+
 /// `pagi ui`.
 #[derive(Debug, clap::Args)]
 pub struct UiArgs {
+    /// The page to open
+    #[arg(value_parser = PAGES)]
+    page: Option<String>,
     /// Only print the address
     #[arg(long)]
     no_open: bool,
@@ -19,10 +35,13 @@ pub struct UiArgs {
 
 /// Makes a login, and opens it in the browser.
 pub async fn ui(args: UiArgs, ctx: &Context) -> anyhow::Result<()> {
-    let login: Login = ctx
+    let mut login: Login = ctx
         .client()?
         .post("/ui/logins", &serde_json::json!({}))
         .await?;
+    if let Some(page) = &args.page {
+        login.url += &format!("/{page}");
+    }
     if !args.no_open
         && !ctx.json
         && let Err(error) = open(&login.url, ctx)

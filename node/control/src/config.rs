@@ -13,6 +13,8 @@ pub struct ControlConfig {
     pub unix_socket: Option<PathBuf>,
     /// The token that TCP callers must show.
     pub token: Token,
+    /// Where named tokens and phones are kept. Without it they last until the server stops.
+    pub access_file: Option<PathBuf>,
     /// The largest request body, bytes.
     pub max_body_bytes: usize,
     /// Further TCP addresses with the same routes and the same token (the prototype's ports).
@@ -36,6 +38,7 @@ impl ControlConfig {
             tcp: None,
             unix_socket: None,
             token,
+            access_file: None,
             max_body_bytes: 1024 * 1024,
             compat_ports: Vec::new(),
             extra_hosts: Vec::new(),
@@ -102,6 +105,14 @@ pub enum ControlError {
         /// Why.
         source: io::Error,
     },
+    /// The file of tokens and phones cannot be read.
+    #[error("cannot read the tokens and phones in {}: {source}", path.display())]
+    AccessFile {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: io::Error,
+    },
     /// Another process answers on the unix socket.
     #[error(
         "another node is already running on the control socket {}: stop it or use another data \
@@ -118,4 +129,17 @@ pub enum ControlError {
         /// The path.
         path: PathBuf,
     },
+}
+
+impl ControlError {
+    /// What a user does about it.
+    #[must_use]
+    pub const fn next_step(&self) -> &'static str {
+        match self {
+            Self::AccessFile { .. } => {
+                "move the file away, then make the tokens and pair the phones again"
+            }
+            _ => "choose another address, for instance --control 127.0.0.1:0",
+        }
+    }
 }

@@ -28,6 +28,24 @@ impl Failure {
         })
     }
 
+    /// The same failure with this next step.
+    pub(crate) fn next(mut self, next: impl Into<String>) -> Self {
+        self.0.next = next.into();
+        self
+    }
+
+    /// The caller's token does not reach that far. 403.
+    pub(crate) fn not_granted(detail: String) -> Self {
+        Self::from(ApiError::Forbidden(detail)).next("ask the node's owner for more rights")
+    }
+
+    /// There is no `token` or `phone` of this name. 404.
+    pub(crate) fn no_holder(what: &str, name: &str) -> Self {
+        let mut failure = Self::plain(StatusCode::NOT_FOUND);
+        failure.0.detail = format!("there is no {what} `{name:.64}`");
+        failure.next(format!("`pagi {what} list` shows the names"))
+    }
+
     /// The route exists, but not with this method. 405.
     pub(crate) fn method_not_allowed(detail: impl Into<String>) -> Self {
         Self::http(

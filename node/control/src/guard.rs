@@ -24,16 +24,34 @@ use axum::{
 use pagi_api::ApiError;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::{failure::Failure, sessions::Sessions, token::Token};
+use crate::{
+    failure::Failure,
+    holders::Holders,
+    rights::{Caller, Kind},
+    sessions::Sessions,
+    token::Token,
+};
 
 /// What a caller must show on one kind of listener.
 #[derive(Clone, Debug)]
 pub struct Guard {
-    token: Option<Token>,
+    admits: Admits,
     hosts: Hosts,
     pub(crate) sessions: Arc<Sessions>,
+    pub(crate) holders: Arc<Holders>,
     /// The paths that need no token, each with one place for a caller.
     open: BTreeMap<&'static str, Arc<Semaphore>>,
+}
+
+/// Whom a listener lets in.
+#[derive(Clone, Debug)]
+enum Admits {
+    /// Whoever can connect is the owner.
+    Owner,
+    /// The owner's token, named tokens and logins.
+    Tokens(Token),
+    /// Paired phones alone.
+    Phones,
 }
 
 /// The names this node goes by.
@@ -49,7 +67,8 @@ impl Guard {
     #[must_use]
     pub fn owner() -> Self {
         Self {
-            token: None,
+            admits: Admits::Owner,
+            holders: Arc::default(),
             hosts: Hosts::default(),
             open: BTreeMap::new(),
             sessions: Arc::default(),
@@ -61,7 +80,8 @@ impl Guard {
     pub fn token(token: Token, bound: &[SocketAddr], extra_hosts: &[String]) -> Self {
         let addrs: Vec<IpAddr> = bound.iter().map(|addr| addr.ip().to_canonical()).collect();
         Self {
-            token: Some(token),
+            admits: Admits::Tokens(token),
+            holders: Arc::default(),
             hosts: Hosts {
                 names: extra_hosts
                     .iter()
@@ -75,6 +95,22 @@ impl Guard {
         }
     }
 
+    /// For the listener of phones at `bound`.
+    pub(crate) fn phones(bound: SocketAddr) -> Self {
+        let mut guard = Self::owner();
+        guard.admits = Admits::Phones;
+        guard.hosts.addrs.push(bound.ip().to_canonical());
+        guard
+    }
+
+    pub(crate) const fn is_for_phones(&self) -> bool {
+        matches!(self.admits, Admits::Phones)
+    }
+
+    const fn wants_token(&self) -> bool {
+        !matches!(self.admits, Admits::Owner)
+    }
+
     /// The same guard with these paths free of the token.
     pub(crate) fn with_open_paths(mut self, open: Vec<&'static str>) -> Self {
         let place = |path| (path, Arc::new(Semaphore::new(1)));
@@ -85,8 +121,7 @@ impl Guard {
     /// Waits for the turn of a caller that needs no token; for everybody else at once `None`. Who sends a
     /// body may take long to do so, and gets no place that others wait for.
     async fn turn(&self, method: &Method, path: &str) -> Option<SemaphorePermit<'_>> {
-        self.token.as_ref()?;
-        let place = self.open.get(path)?;
+        let place = self.open.get(path).filter(|_| self.wants_token())?;
         // Requests that came together on one connection would be answered in one go otherwise.
         tokio::task::yield_now().await;
         if method != Method::GET {
@@ -95,10 +130,10 @@ impl Guard {
         place.acquire().await.ok()
     }
 
-    /// Whether a request with this target and these headers may pass.
-    fn check(&self, uri: &Uri, headers: &HeaderMap) -> Result<(), Failure> {
+    /// Whether a request with this target and these headers may pass, and who sends it; `None` on an open path.
+    fn check(&self, uri: &Uri, headers: &HeaderMap) -> Result<Option<Caller>, Failure> {
         let host = host_of(uri, headers)?;
-        if self.token.is_some() {
+        if self.wants_token() {
             let host = host
                 .as_ref()
                 .ok_or_else(|| ApiError::Malformed("the request has no Host header".to_owned()))?;
@@ -120,12 +155,25 @@ impl Guard {
                 .into());
             }
         }
-        match &self.token {
-            Some(token) if !self.open.contains_key(uri.path()) => {
-                check_token(token, &self.sessions, headers)
+        let caller = match &self.admits {
+            _ if self.open.contains_key(uri.path()) => return Ok(None),
+            Admits::Owner => Ok(Caller::owner()),
+            Admits::Tokens(own) => {
+                let secret = bearer(headers)?;
+                own.matches(secret.as_bytes())
+                    .then(Caller::owner)
+                    .or_else(|| self.sessions.caller(secret))
+                    .or_else(|| self.holders.caller(Kind::Token, secret))
+                    .ok_or("the token is not this node's; `pagi token` prints the right one")
             }
-            _ => Ok(()),
-        }
+            Admits::Phones => self
+                .holders
+                .caller(Kind::Phone, bearer(headers)?)
+                .ok_or("this phone is not paired; `pagi phone pair` pairs it"),
+        };
+        Ok(Some(
+            caller.map_err(|why| ApiError::Unauthorized(why.into()))?,
+        ))
     }
 }
 
@@ -181,7 +229,7 @@ fn host_of(uri: &Uri, headers: &HeaderMap) -> Result<Option<Authority>, Failure>
     }
 }
 
-fn check_token(token: &Token, sessions: &Sessions, headers: &HeaderMap) -> Result<(), Failure> {
+fn bearer(headers: &HeaderMap) -> Result<&str, Failure> {
     let unauthorized = |detail: &str| Err(ApiError::Unauthorized(detail.to_owned()).into());
     let Some(shown) = only(headers, &header::AUTHORIZATION)? else {
         return unauthorized("send `Authorization: Bearer TOKEN`; `pagi token` prints the token");
@@ -191,8 +239,7 @@ fn check_token(token: &Token, sessions: &Sessions, headers: &HeaderMap) -> Resul
         .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
         .map(|(_, secret)| secret.trim());
     match bearer {
-        Some(secret) if token.matches(secret.as_bytes()) || sessions.knows(secret) => Ok(()),
-        Some(_) => unauthorized("the token is not this node's; `pagi token` prints the right one"),
+        Some(secret) => Ok(secret),
         None => unauthorized("the Authorization header is not `Bearer TOKEN`"),
     }
 }
@@ -215,9 +262,16 @@ fn shortened(text: &str) -> String {
 }
 
 /// The middleware.
-pub(crate) async fn guard(State(guard): State<Guard>, request: Request, next: Next) -> Response {
+pub(crate) async fn guard(
+    State(guard): State<Guard>,
+    mut request: Request,
+    next: Next,
+) -> Response {
     match guard.check(request.uri(), request.headers()) {
-        Ok(()) => {
+        Ok(caller) => {
+            if let Some(caller) = caller {
+                request.extensions_mut().insert(caller);
+            }
             let _turn = guard.turn(request.method(), request.uri().path()).await;
             next.run(request).await
         }
@@ -256,7 +310,7 @@ mod tests {
             map.append(*name, HeaderValue::from_bytes(value.as_bytes()).unwrap());
         }
         match guard.check(&target.parse().unwrap(), &map) {
-            Ok(()) => 200,
+            Ok(_) => 200,
             Err(failure) => failure.problem().status,
         }
     }

@@ -7,24 +7,29 @@
 //! - [`guard`]: `Host`, `Origin` and the bearer token, so that neither another machine nor a web
 //!   page in the user's browser gets in;
 //! - `work`: a request that may change something runs to its end even if its client goes away;
+//! - `rights`: a route needs `admin` unless its row names other rights;
 //! - `routes`: one table of routes, from which the router and the OpenAPI document are both built;
 //! - `extract`: the path, the query and the body as typed values, or the problem that says which
 //!   part is wrong.
 //!
 //! TCP wants a token. The unix socket does not: its file mode and the directory it lives in are
-//! what keeps others out.
+//! what keeps others out. Phones have a TLS listener of their own (`phone`), which takes only their tokens.
 
 mod config;
 mod extract;
 mod failure;
 pub mod guard;
+mod holders;
 mod mcp;
 mod openapi;
+mod phone;
+mod rights;
 mod routes;
 mod server;
 mod sessions;
 mod shield;
 mod socket;
+mod tls;
 mod token;
 mod web;
 mod work;

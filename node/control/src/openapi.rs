@@ -4,14 +4,18 @@ use pagi_api::Problem;
 use schemars::{SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};
 
-use crate::routes::{Route, table};
+use crate::{
+    rights::Scope,
+    routes::{Route, table},
+};
 
 const SERVER: &str = "http://127.0.0.1:8006";
 
 const DESCRIPTION: &str = "\
 The control API of a node. Over TCP every request needs `Authorization: Bearer TOKEN`, where \
 `pagi token` prints the token, except the routes marked as open; over the unix socket `control.sock` \
-in the data directory none does. `Host` must name the node's own machine, and pages of other origins \
+in the data directory none does. A token from `pagi token create` needs all of a route's `x-rights`, and one \
+for a single twin opens only routes with `x-per-twin`. `Host` must name the node's own machine, and pages of other origins \
 are refused. Bodies are JSON objects with `Content-Type: application/json`; fields that are not known \
 are ignored. Errors are problem documents (RFC 9457): 400 when the request cannot be read, 401 \
 without a valid token, 403 when it is not allowed, 404 and 405 when there is no such thing or method, \
@@ -117,6 +121,9 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
     }
     if route.open {
         operation["security"] = json!([]);
+    } else {
+        operation["x-rights"] = json!(route.needs.rights);
+        operation["x-per-twin"] = json!(route.needs.scope != Scope::Node);
     }
     operation
 }
@@ -144,6 +151,7 @@ fn path_parameters(route: &Route) -> Vec<Value> {
                 "twin_id" => "The twin's id.",
                 "tool_name" | "registered_tool" => "The tool's name.",
                 "plugin_name" => "The plugin's name.",
+                "name" => "The name of the token or phone.",
                 "cid" => "A CID.",
                 "task_id" => "The task's id.",
                 "schedule" => "The schedule's number.",

@@ -21,10 +21,13 @@ use tokio::{
     sync::Semaphore,
 };
 use tokio_io_timeout::TimeoutStream;
+use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     config::{ControlConfig, ControlError, Limits},
     guard::Guard,
+    holders::Holders,
     routes::{Api, build},
     socket::{self, SocketFile},
     work::Work,
@@ -33,6 +36,8 @@ use crate::{
 /// Bounds on a request's head; hyper answers 431 beyond them.
 const MAX_HEADERS: usize = 64;
 const MAX_HEAD_BYTES: usize = 64 * 1024;
+/// Connections of phones served at the same time.
+const PHONE_CONNECTIONS: usize = 64;
 /// How long to wait after a connection could not be accepted, mostly for want of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -86,6 +91,7 @@ pub async fn serve(config: ControlConfig, node: Arc<dyn Node>) -> Result<Control
     if config.tcp.is_none() && config.unix_socket.is_none() && config.compat_ports.is_empty() {
         return Err(ControlError::NoListener);
     }
+    let holders = Arc::new(Holders::load(config.access_file)?);
     let tcp = match config.tcp {
         Some(addr) => Some(bind_tcp(addr, config.allow_remote).await?),
         None => None,
@@ -102,12 +108,15 @@ pub async fn serve(config: ControlConfig, node: Arc<dyn Node>) -> Result<Control
     let work = Work::default();
     let api = Api {
         sessions: Arc::default(),
+        holders,
+        phones: Arc::default(),
         address: tcp.as_ref().map(|(_, addr)| *addr),
         node,
         max_body_bytes: config.max_body_bytes,
         limits: config.limits,
         work: work.clone(),
     };
+    crate::phone::start(api.clone()).await;
     let control = Control {
         tcp: tcp.as_ref().map(|(_, addr)| *addr),
         unix_socket: config.unix_socket,
@@ -119,6 +128,8 @@ pub async fn serve(config: ControlConfig, node: Arc<dyn Node>) -> Result<Control
     let guarded = build(api.clone(), guard);
     let acceptor = |router| Acceptor {
         router,
+        tls: None,
+        closing: work.closing_token(),
         work: work.clone(),
         limits: config.limits,
         places: Arc::new(Semaphore::new(config.max_connections.max(1))),
@@ -130,6 +141,26 @@ pub async fn serve(config: ControlConfig, node: Arc<dyn Node>) -> Result<Control
         work.spawn(acceptor(build(api, Guard::owner())).accept_unix(listener, file));
     }
     Ok(control)
+}
+
+/// Serves phones until the returned token is cancelled, or the server closes.
+pub(crate) fn serve_phones(
+    api: &Api,
+    listener: TcpListener,
+    bound: SocketAddr,
+    tls: TlsAcceptor,
+) -> CancellationToken {
+    let closing = api.work.closing_token();
+    let acceptor = Acceptor {
+        router: build(api.clone(), Guard::phones(bound)),
+        tls: Some(tls),
+        closing: closing.clone(),
+        work: api.work.clone(),
+        limits: api.limits,
+        places: Arc::new(Semaphore::new(PHONE_CONNECTIONS)),
+    };
+    api.work.spawn(acceptor.accept_tcp(listener));
+    closing
 }
 
 async fn bind_tcp(
@@ -149,6 +180,8 @@ async fn bind_tcp(
 /// strangers on TCP cannot keep the owner off the unix socket.
 struct Acceptor {
     router: Router,
+    tls: Option<TlsAcceptor>,
+    closing: CancellationToken,
     work: Work,
     limits: Limits,
     places: Arc<Semaphore>,
@@ -156,7 +189,7 @@ struct Acceptor {
 
 impl Acceptor {
     async fn accept_tcp(self, listener: TcpListener) {
-        let mut closing = pin!(self.work.closing());
+        let mut closing = pin!(self.closing.cancelled());
         loop {
             tokio::select! {
                 () = &mut closing => return,
@@ -171,7 +204,7 @@ impl Acceptor {
     }
 
     async fn accept_unix(self, listener: UnixListener, file: SocketFile) {
-        let mut closing = pin!(self.work.closing());
+        let mut closing = pin!(self.closing.cancelled());
         loop {
             tokio::select! {
                 () = &mut closing => break,
@@ -205,10 +238,17 @@ impl Acceptor {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let router = self.router.clone();
-        let closing = self.work.closing();
+        let (tls, closing) = (self.tls.clone(), self.closing.clone());
         let limits = self.limits;
         self.work.spawn(async move {
-            converse(stream, router, limits, closing).await;
+            if let Some(tls) = tls {
+                let handshake = tokio::time::timeout(limits.head, Box::pin(tls.accept(stream)));
+                if let Some(Ok(Ok(stream))) = closing.run_until_cancelled(handshake).await {
+                    converse(stream, router, limits, closing.cancelled()).await;
+                }
+            } else {
+                converse(stream, router, limits, closing.cancelled()).await;
+            }
             drop(place);
         });
     }

@@ -1,4 +1,5 @@
-//! Logins to the web interface: a code that works once buys a token that lasts until the node stops.
+//! Logins to the web interface: a code that works once buys a token with the rights of whoever made the code.
+//! It lasts until logout, until its maker is revoked, or until the node stops.
 //!
 //! The token is no cookie, because a browser sends those to every port of a host.
 
@@ -9,52 +10,90 @@ use std::{
 
 use pagi_api::ApiError;
 
-use crate::Token;
+use crate::{
+    Token,
+    rights::{Caller, Kind},
+};
 
-const CODE_LIFETIME: Duration = Duration::from_secs(300);
-/// So many codes and so many tokens are kept, the newest.
+pub(crate) const CODE_LIFETIME: Duration = Duration::from_secs(300);
+/// So many codes and so many tokens are kept for each user, the newest.
 const MOST: usize = 32;
+
+#[derive(Debug)]
+struct Entry {
+    secret: Token,
+    caller: Caller,
+    made: Instant,
+}
+
+impl Entry {
+    fn matches(&self, shown: &str) -> bool {
+        self.secret.matches(shown.as_bytes()) && !self.caller.revoked.is_cancelled()
+    }
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
-    codes: Mutex<Vec<(Token, Instant)>>,
-    tokens: Mutex<Vec<Token>>,
+    codes: Mutex<Vec<Entry>>,
+    tokens: Mutex<Vec<Entry>>,
 }
 
-fn keep<T>(list: &Mutex<Vec<T>>, item: T) {
+fn issue(list: &Mutex<Vec<Entry>>, caller: Caller, made: Instant) -> Result<Token, ApiError> {
+    let secret = Token::random().map_err(ApiError::internal)?;
     let mut list = list.lock().unwrap_or_else(PoisonError::into_inner);
-    list.insert(0, item);
-    list.truncate(MOST);
+    list.retain(|entry| !entry.caller.revoked.is_cancelled());
+    let own = list
+        .iter()
+        .filter(|entry| entry.caller.grant == caller.grant);
+    own.skip(MOST - 1)
+        .for_each(|old| old.caller.revoked.cancel());
+    list.insert(
+        0,
+        Entry {
+            secret: secret.clone(),
+            caller,
+            made,
+        },
+    );
+    Ok(secret)
 }
 
 impl Sessions {
-    pub(crate) fn new_code(&self, now: Instant) -> Result<Token, ApiError> {
-        let code = Token::random().map_err(ApiError::internal)?;
-        keep(&self.codes, (code.clone(), now + CODE_LIFETIME));
-        Ok(code)
+    pub(crate) fn new_code(&self, maker: Caller, now: Instant) -> Result<Token, ApiError> {
+        let revoked = maker.revoked.child_token();
+        issue(
+            &self.codes,
+            Caller {
+                kind: Kind::Login,
+                revoked,
+                ..maker
+            },
+            now,
+        )
     }
 
     pub(crate) fn redeem(&self, shown: &str, now: Instant) -> Result<Token, ApiError> {
         let mut codes = self.codes.lock().unwrap_or_else(PoisonError::into_inner);
         let at = codes
             .iter()
-            .position(|(code, until)| code.matches(shown.as_bytes()) && now < *until);
-        codes.remove(at.ok_or_else(|| {
+            .position(|code| code.matches(shown) && now < code.made + CODE_LIFETIME);
+        let code = codes.remove(at.ok_or_else(|| {
             ApiError::Unauthorized(
                 "this login was used or is too old; `pagi ui` makes a new one".into(),
             )
         })?);
-        let token = Token::random().map_err(ApiError::internal)?;
-        keep(&self.tokens, token.clone());
-        Ok(token)
+        issue(&self.tokens, code.caller, now)
     }
 
-    pub(crate) fn knows(&self, shown: &str) -> bool {
-        self.tokens
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .iter()
-            .any(|token| token.matches(shown.as_bytes()))
+    pub(crate) fn caller(&self, shown: &str) -> Option<Caller> {
+        let tokens = self.tokens.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(
+            tokens
+                .iter()
+                .find(|token| token.matches(shown))?
+                .caller
+                .clone(),
+        )
     }
 }
 
@@ -65,10 +104,11 @@ mod tests {
     #[test]
     fn a_code_works_once_and_briefly_and_is_no_token() {
         let (sessions, now) = (Sessions::default(), Instant::now());
-        let code = sessions.new_code(now).unwrap();
-        assert!(!sessions.knows(code.expose()));
+        let code = sessions.new_code(Caller::owner(), now).unwrap();
+        assert!(sessions.caller(code.expose()).is_none());
         assert!(sessions.redeem(code.expose(), now + CODE_LIFETIME).is_err());
-        assert!(sessions.knows(sessions.redeem(code.expose(), now).unwrap().expose()));
+        let token = sessions.redeem(code.expose(), now).unwrap();
+        assert!(sessions.caller(token.expose()).is_some());
         assert!(sessions.redeem(code.expose(), now).is_err());
     }
 }

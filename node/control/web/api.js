@@ -1,6 +1,12 @@
 // The node's REST API, the login, and what all pages know.
 
-export const state = { twins: [], twin: null, approvals: { calls: [], rules: [] } };
+export const state = { me: { rights: [] }, twins: [], twin: null, approvals: { calls: [], rules: [] } };
+
+/** Whether this login has all these rights. The node enforces them; pages only hide what would fail. */
+export const may = (...rights) => state.me.rights.includes('admin') || rights.every(right => state.me.rights.includes(right));
+export const readsAll = () => may('read') && !state.me.twin_id;
+// The listener for phones is the only one with TLS, and unlike a proxy it has no name.
+export const ON_PHONE = /^https:\/\/([\d.]+|\[.*\])(:|$)/.test(location.origin);
 
 const bus = new EventTarget();
 export const emit = (name, detail) => bus.dispatchEvent(new CustomEvent(name, { detail }));
@@ -14,7 +20,10 @@ export function twinName(id) {
 /** A template tag for paths: no value can add a segment or a query. */
 export const url = (parts, ...values) => String.raw(parts, ...values.map(encodeURIComponent));
 
-export const AWAY = { title: 'The node does not answer', next: 'Start it with `pagi up`. This page keeps trying.' };
+export const AWAY = {
+  title: 'The node does not answer',
+  next: `${ON_PHONE ? 'It must be running, on this network, and still paired with this phone' : 'Start it with `pagi up`'}. This page keeps trying.`,
+};
 
 // An approval must show the very number that the tool gets, even one too long for JavaScript.
 const parse = text => JSON.parse(text, (_, value, context) =>
@@ -58,9 +67,9 @@ export async function* stream(path, body, signal) {
 
 /** Trades the code in the address for a token. A spent code leaves an earlier login as it is. */
 export async function logIn() {
-  const code = location.hash.match(/^#login=([^&]+)/)?.[1];
+  const [, code, page = ''] = location.hash.match(/^#login=(\w+)(?:\/(\w+))?/) ?? [];
   if (!code) return;
-  history.replaceState(null, '', '#/talk');
+  history.replaceState(null, '', `#/${page}`);
   const session = await post('/ui/session', { code }).catch(() => null);
   if (session) localStorage.setItem('token', session.token);
 }
@@ -80,9 +89,12 @@ export async function follow() {
         pause = 500;
         if (!event) emit('link', 'live');
         else if (event.event_type) emit('event', event);
+        else if (event.status === 401) throw event;
       }
     } catch (problem) {
       if (signal.aborted) return;
+      // The node closes its port after the last phone, so it would not say this again.
+      if (problem.status === 401 && ON_PHONE) localStorage.removeItem('token');
       if (problem.status === 401) return emit('link', 'ended');
       emit('link', 'away');
     }

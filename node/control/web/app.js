@@ -1,7 +1,7 @@
 // The frame around the pages: routes, the chosen twin, and when to read again.
 // A page is a function that returns { title?, lead, view, load, events?, poll?, enter?, hear? }.
-import { AWAY, follow, get, logIn, on, state, twinName, url } from './api.js';
-import { capital, count, fill, h, option, problem, prose, say, set, svg } from './dom.js';
+import { AWAY, ON_PHONE, follow, get, logIn, may, on, readsAll, state, twinName, url } from './api.js';
+import { capital, count, field, fill, form, h, input, option, problem, prose, say, set, submit, svg } from './dom.js';
 import approvals, { waitingCalls } from './approvals.js';
 import memory from './memory.js';
 import messages from './messages.js';
@@ -15,6 +15,10 @@ import usage from './usage.js';
 
 const PAGES = { talk, approvals, schedules, messages, memory, tools, swarm, playbook, usage, settings };
 const NEED_TWIN = ['talk', 'schedules', 'messages', 'memory'];
+const granted = name => ({
+  talk: may('ask'), approvals: may('approve') || may('read'), tools: may('admin'),
+  swarm: readsAll(), playbook: readsAll(), usage: readsAll(), settings: true,
+}[name] ?? may('read'));
 const ring = (x, y, r) => `M${x - r} ${y}a${r} ${r} 0 1 0 ${2 * r} 0a${r} ${r} 0 1 0 ${-2 * r} 0`;
 const ICONS = {
   talk: 'M4 5h16v11H9l-5 4z',
@@ -36,7 +40,8 @@ const made = new Map();
 let page, link, waiting = 0;
 
 function route() {
-  const name = Object.keys(PAGES).find(name => location.hash === `#/${name}`) ?? 'talk';
+  const names = Object.keys(PAGES).filter(granted);
+  const name = names.find(name => location.hash === `#/${name}`) ?? names[0];
   const key = `${name} ${state.twin}`;
   if (!made.has(key)) {
     const make = !state.twin && NEED_TWIN.includes(name) ? welcome : PAGES[name];
@@ -53,12 +58,16 @@ function route() {
 }
 
 async function loadFrame() {
-  [state.twins, state.approvals] = await Promise.all([get('/twins'), get('/approvals')]);
+  const before = JSON.stringify(state.me);
+  [state.me, state.twins, state.approvals] = await Promise.all(['/whoami', '/twins', '/approvals'].map(get));
   if (link === 'ended') return;
+  // The next user of this tab must not find the pages of the last one.
+  if (JSON.stringify(state.me) !== before) made.clear();
+  for (const a of $('nav').children) a.hidden = !granted(a.hash.slice(2));
   const ids = state.twins.map(twin => twin.twin_id);
   state.twin = [state.twin, localStorage.getItem('twin'), ids[0]].find(id => ids.includes(id));
   if ($('#twin').textContent !== ids.map(twinName).join('')) fill($('#twin'), ids.map(id => option([id, twinName(id)])));
-  Object.assign($('#twin'), { value: state.twin, hidden: !state.twin });
+  Object.assign($('#twin'), { value: state.twin, hidden: !state.twin || !NEED_TWIN.some(granted) });
   if (waitingCalls().length > waiting) say(`${count(waitingCalls().length, 'approval')} waiting`);
   waiting = waitingCalls().length;
   for (const place of ['#menu', '[href="#/approvals"]']) fill($(`${place} .count`), waiting || '');
@@ -68,7 +77,7 @@ async function loadFrame() {
 }
 
 async function loadUnread() {
-  const { length } = state.twin ? await get(url`/messages/${state.twin}?unread=true&limit=10`) : [];
+  const { length } = state.twin && may('read') ? await get(url`/messages/${state.twin}?unread=true&limit=10`) : [];
   fill($('[href="#/messages"] .count'), length > 9 ? '9+' : length || '');
 }
 
@@ -100,6 +109,12 @@ async function refresh(whole = true) {
   } else main.ariaBusy = null;
 }
 
+// A page on the home screen has no address bar, and may not share the browser's login.
+function pairingForm() {
+  const address = input({ required: true, type: 'url' });
+  return form('.stack', () => { location.hash = new URL(address.value).hash; }, field('Or paste the link', address), submit('Pair'));
+}
+
 function setLink(now) {
   document.body.dataset.link = link = now;
   fill($('#link'), link === 'live' ? 'Connected' : 'Node is away');
@@ -108,11 +123,12 @@ function setLink(now) {
   page = main.ariaBusy = null;
   $('#side').hidden = true;
   $('dialog')?.close();
-  const title = localStorage.getItem('token') ? 'Your login has ended' : 'Log in from your terminal';
+  const title = ON_PHONE ? 'This phone is not paired' : localStorage.getItem('token') ? 'Your login has ended' : 'Log in from your terminal';
   document.title = `${title} · pagi`;
   fill(main, h('.gate.card.stack', set(h('img'), { src: '/ui/icon.svg', alt: '', width: 48 }),
-    set(h('h1', title), { tabindex: -1 }), h('p', prose('Run `pagi ui` to open a new link.')),
-    h('p.meta', 'Each link works once. A login lasts until the node restarts.')));
+    set(h('h1', title), { tabindex: -1 }), ON_PHONE
+      ? [h('p', prose('Run `pagi phone pair` on your computer and scan the code.')), pairingForm()]
+      : [h('p', prose('Run `pagi ui` to open a new link.')), h('p.meta', 'Each link works once. A login lasts until you log out or the node restarts.')]));
   $('h1').focus();
 }
 

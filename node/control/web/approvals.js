@@ -1,10 +1,10 @@
 // Calls that wait for the user's word, questions of servers, and standing rules.
-import { post, remove, state, twinName, url } from './api.js';
+import { may, post, remove, state, twinName, url } from './api.js';
 import {
   ask, badge, button, details, empty, exact, facts, field, form, h, input, list, meta, row, say, section, select, set, submit, time,
 } from './dom.js';
 
-const ORIGINS = { user: 'You', peer: 'Another node', mcp: 'An MCP client', schedule: 'A schedule' };
+const ORIGINS = { user: 'A user of this node', peer: 'Another node', mcp: 'An MCP client, or a user who may not approve', schedule: 'A schedule' };
 
 /** Oldest first: a new one must not take the place of the one being read. */
 export const waitingCalls = () => state.approvals.calls.filter(call => call.state === 'waiting').reverse();
@@ -40,9 +40,9 @@ function callCard(call) {
   return h('article.card.stack.approval',
     row(h('h2', twin, ' wants to call ', h('code', exact(call.tool))), meta(`Until ${time(call.expires_at)}`)),
     about(call),
-    h('fieldset.actions',
+    may('approve') && h('fieldset.actions',
       button('Allow once', () => answer(call, 'once'), '.primary'), button('Refuse', () => answer(call, 'no')),
-      h('.actions.end',
+      may('admin') && h('.actions.end',
         forGood('Always allow', 'always', `${twin} will call it without asking, with any arguments${
           call.after_outside_text ? ', even after reading text from outside' : ''}.`),
         forGood('Never allow', 'never', `${twin} will not be able to call it.`))));
@@ -91,7 +91,7 @@ function questionCard(call) {
     h('p', exact(call.question.message)),
     fields?.map(one => one.view) ?? h('p.warning', 'Its form cannot be read.'),
     meta('Your answer goes to this server. Do not give it passwords.'),
-    h('fieldset.actions', fields && submit('Send answer'), button('Decline', () => answer(call, 'no'))));
+    may('approve') && h('fieldset.actions', fields && submit('Send answer'), button('Decline', () => answer(call, 'no'))));
 }
 
 const settledRow = call => h('.settled', details(
@@ -117,7 +117,7 @@ const ruleRow = rule => row([
     rule.origin && `Goals given by: ${ORIGINS[rule.origin] ?? rule.origin}`,
     Object.entries(rule.arguments ?? {}).map(pair => exact(pair.join(' = '))),
     rule.allowed && rule.after_outside_text && 'Even after text from outside'),
-], button('Remove', () => ask('Remove this rule?', h('code', exact(rule.tool)), 'Remove', () => remove(url`/rules/${rule.id}`))));
+], may('admin') && button('Remove', () => ask('Remove this rule?', h('code', exact(rule.tool)), 'Remove', () => remove(url`/rules/${rule.id}`))));
 
 export default function approvals() {
   const waiting = approvalList('.stack', empty('Nothing waits for you', 'When a twin needs your word to change something, it asks here.'));
@@ -125,7 +125,7 @@ export default function approvals() {
   const earlier = approvalList('.rows', meta('Nothing was answered yet.'));
   return {
     lead: 'See exactly what would run, then decide.',
-    view: [waiting, section('Standing rules', rules), section('Earlier', earlier)],
+    view: [waiting, may('read') && [section('Standing rules', rules), section('Earlier', earlier)]],
     load() {
       waiting.show(waitingCalls());
       rules.show(state.approvals.rules);

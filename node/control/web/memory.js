@@ -1,9 +1,10 @@
 // What a twin remembers.
-import { emit, get, post, twinName, url } from './api.js';
+import { emit, get, may, post, twinName, url } from './api.js';
 import { ask, button, empty, field, h, input, list, meta, row, set, time } from './dom.js';
 
 export default function memory(twin) {
   const forget = entry => post(url`/memory/${twin}/forget`, { id: entry.id });
+  const edits = may('ask', 'approve');
   const kept = () => meta('The event log keeps its copy of the old text.');
   function edit(entry) {
     const text = set(h('textarea', entry?.content), { rows: 5, required: true });
@@ -15,15 +16,15 @@ export default function memory(twin) {
   }
   const entries = list('.rows', entry => row(
     [h('p.text', entry.content), meta({ user: 'You', assistant: twinName(twin) }[entry.role] ?? 'Note', time(entry.ts))],
-    button('Edit', () => edit(entry), '.quiet'),
-    button('Forget', () => ask('Forget this?', [h('p.text', entry.content), kept()], 'Forget', () => forget(entry)), '.quiet'),
+    edits && button('Edit', () => edit(entry), '.quiet'),
+    edits && button('Forget', () => ask('Forget this?', [h('p.text', entry.content), kept()], 'Forget', () => forget(entry)), '.quiet'),
   ), empty('Nothing found', 'Goals, answers and what you add are kept here.'));
   let typing, limit = 50;
   const query = input({ type: 'search', oninput() { clearTimeout(typing); typing = setTimeout(emit, 200, 'changed'); } });
   const more = set(button('Show more', () => { limit += 100; }), { hidden: true });
   return {
     lead: `What ${twinName(twin)} remembers and may use for later goals.`,
-    view: [h('.inline', field('Search', query), button('Add a memory', () => edit())), entries, more],
+    view: [h('.inline', field('Search', query), edits && button('Add a memory', () => edit())), entries, more],
     events: /memory/,
     async load() {
       const found = query.value.trim() ? await get(url`/memory/${twin}/search?q=${query.value}&limit=${limit}`)

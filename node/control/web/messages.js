@@ -1,9 +1,10 @@
 // A twin's private messages.
-import { get, post, state, twinName, url } from './api.js';
+import { get, may, post, readsAll, state, twinName, url } from './api.js';
 import { asText, ask, badge, button, empty, exact, field, h, input, list, meta, option, row, say, section, set, short, time } from './dom.js';
 
 export default function messages(twin) {
   const own = state.twins.find(one => one.twin_id === twin).did;
+  const writes = may('ask', 'approve');
   let known = [], unread = [];
   // Anybody can choose any name, so others are always shown with a part of their DID.
   const nameOf = did => (!did ? 'Anonymous' : state.twins.some(one => one.did === did) ? twinName(did)
@@ -24,7 +25,7 @@ export default function messages(twin) {
 
   const inbox = list('.rows', message => h('.message',
     row([h('strong', exact(message.name)), ' ', !message.read && badge('new'), meta(time(message.received_at))],
-      message.from && message.from !== own && button('Reply', () => write(message), '.quiet')),
+      writes && message.from && message.from !== own && button('Reply', () => write(message), '.quiet')),
     h('p.text', asText(message.body?.content ?? message.body)),
     message.attachments?.map(file => meta('Attached', exact(file?.data?.links?.[0] ?? file?.filename ?? file?.id))),
   ), empty('No messages', 'Results of schedules and messages of other twins arrive here.'));
@@ -34,14 +35,14 @@ export default function messages(twin) {
     lead: `The private mail of ${twinName(twin)}.`,
     view: [
       h('section', row(h('h2', 'Inbox'),
-        button('Mark all read', () => unread.length && post(url`/messages/${twin}/read`, { seqs: unread })),
-        button('New message', () => write(), '.primary')), inbox),
+        writes && button('Mark all read', () => unread.length && post(url`/messages/${twin}/read`, { seqs: unread })),
+        writes && button('New message', () => write(), '.primary')), inbox),
       section('Sent', sent), h('p.meta', 'Others write to ', h('code', own)),
     ],
     async load() {
-      const [twins, got, fresh, gone] = await Promise.all(['/swarm/twins', url`/messages/${twin}?limit=100`,
+      const [got, fresh, gone] = await Promise.all([url`/messages/${twin}?limit=100`,
         url`/messages/${twin}?unread=true&limit=100`, url`/messages/${twin}/sent?limit=20`].map(get));
-      known = twins;
+      known = readsAll() ? await get('/swarm/twins') : [];
       unread = fresh.map(message => message.seq);
       const older = fresh.filter(message => message.seq < got[0]?.seq);
       inbox.show([...older, ...got].reverse().map(message => ({ ...message, name: nameOf(message.from) })));

@@ -1,5 +1,5 @@
 // The playbook's history as a graph: who taught what, and taking it back.
-import { get, post, state, twinName, url } from './api.js';
+import { get, may, post, state, twinName, url } from './api.js';
 import { ask, badge, button, capital, details, empty, exact, facts, field, h, input, list, meta, row, section, set, short, svg, time } from './dom.js';
 
 /** Gives each revision, newest first, a lane, and the lanes of the lines that meet it or pass it. */
@@ -44,7 +44,7 @@ function lessonRow(lesson) {
     h('strong', undoes ? 'An earlier change was undone' : exact(capital(lesson.critique))), ' ',
     reverted ? badge('taken back', 'warn') : status !== 'merged' && badge(status),
     meta(`${undoes ? 'By' : 'Taught by'} ${lesson.teacher}`, undoes && exact(lesson.critique), lesson.reason, lesson.elsewhere),
-  ], [
+  ], may('admin') && [
     status === 'merged' && !undoes && (reverted
       ? withReason('Bring back', lesson, 'Every twin of the swarm will use it again.', revert(reverted.by))
       : withReason('Take back', lesson, 'No twin of the swarm will use it. It stays in the history.', revert(cid))),

@@ -1,5 +1,5 @@
 // Goals by time and by event, and what came of them.
-import { emit, get, post, remove, twinName, url } from './api.js';
+import { emit, get, may, post, remove, twinName, url } from './api.js';
 import {
   ask, badge, button, capital, empty, field, form, h, input, list, meta, option, prose, row, say, section, select, set, submit, time,
 } from './dom.js';
@@ -12,7 +12,7 @@ const scheduleRow = ({ id, goal, when, state, next = [], zone, twin_id: twin, mi
   state === 'active' && next.length > 0 && meta(`Next: ${time(next[0])}`, next.slice(1).map(time)),
   (webhook || to) && meta('Results also go to', webhook, to),
   note && h('p.meta', prose(note)),
-], [
+], may('ask', 'approve') && [
   state === 'active' && button('Pause', () => post(url`/schedules/${id}/pause`)),
   state === 'paused' && button('Resume', () => post(url`/schedules/${id}/resume`)),
   button('Delete', () => ask('Delete this schedule?', h('p', goal), 'Delete', () => remove(url`/schedules/${id}`)), '.quiet'),
@@ -29,7 +29,7 @@ export default function schedules(twin) {
   const when = input({ required: true, placeholder: 'every weekday at 9:00' });
   const missed = select([['run', 'Run it once, late'], ['skip', 'Skip it']]);
   const which = set(select([['', 'All schedules']]), { 'aria-label': 'Show runs of', onchange: () => emit('changed') });
-  const planned = list('.rows', scheduleRow, empty('No schedules yet', 'Add one above. No model is asked while nothing is due.'));
+  const planned = list('.rows', scheduleRow, empty('No schedules yet', 'No model is asked while nothing is due.'));
   const runs = list('.rows', runRow, meta('Nothing has run yet. Results appear here and under Messages.'));
   async function add() {
     await post('/schedules', { goal: goal.value, when: when.value, missed: missed.value, twin_id: twin });
@@ -39,7 +39,7 @@ export default function schedules(twin) {
   return {
     lead: 'Goals that run by themselves, at a time or on an event.',
     view: [
-      form('.card.stack', add, field('Goal', goal),
+      may('ask', 'approve') && form('.card.stack', add, field('Goal', goal),
         h('.inline', field('When', when), field('If a run is missed', missed), submit('Add schedule')),
         h('p.meta', prose('Such as `in 20 minutes`, `tomorrow at 9`, `0 8 * * 1`, `on change in /folder` or `on playbook_updated`.'))),
       section('Planned', planned), h('section', row(h('h2', 'Runs'), which), runs),

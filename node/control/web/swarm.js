@@ -1,5 +1,5 @@
 // The swarm as this node sees it: a picture, and the same in words.
-import { get, post } from './api.js';
+import { get, may, post } from './api.js';
 import { ask, badge, button, count, details, facts, field, h, list, meta, prose, row, section, set, short, stat, svg, time } from './dom.js';
 
 const REACH = { here: 'This node', direct: 'Direct', relayed: 'Through a relay', heard: 'Heard through others' };
@@ -79,7 +79,7 @@ export default function swarm() {
   let twins = [], heard = [];
   return {
     lead: 'The machines that learn and work together.',
-    view: [door, numbers, map, h('section', row(h('h2', 'Nodes'), button('Invite a machine', invite)), nodes), section('Live', traffic)],
+    view: [door, numbers, map, h('section', row(h('h2', 'Nodes'), may('admin') && button('Invite a machine', invite)), nodes), section('Live', traffic)],
     events: /twin_online|mo_elected/,
     poll: true,
     hear({ event_type: type, payload, subject, seq, ts }) {

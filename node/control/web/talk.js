@@ -1,5 +1,5 @@
 // Goals, with their steps as they happen.
-import { emit, get, post, state, stream, twinName, url } from './api.js';
+import { emit, get, may, post, state, stream, twinName, url } from './api.js';
 import { approvalList, waitingCalls } from './approvals.js';
 import {
   badge, button, capital, count, details, empty, exact, facts, field, fill, form, h, input, meta, problem, prose, say, set, submit,
@@ -20,7 +20,7 @@ export function newTwin() {
 export const welcome = () => ({
   title: 'Welcome to pagi',
   lead: 'A twin is your agent. It takes goals, uses tools, and remembers what you tell it. Make your first one.',
-  view: newTwin(),
+  view: may('admin') ? newTwin() : meta('Only the owner of this node can make one.'),
 });
 
 // Odd parts are fenced code.
@@ -40,9 +40,11 @@ export default function talk(twin) {
   const files = new Map();
   const chips = h('.actions');
   const picker = input({ type: 'file', multiple: true, hidden: true, onchange() { attach(picker.files); picker.value = ''; } });
-  const stop = set(button('Stop', () => post(url`/interact/${twin}/stop`)), { hidden: true });
+  // The goal of somebody who may not approve ends when its stream is closed.
+  let reading;
+  const stop = set(button('Stop', () => (may('approve') ? post(url`/interact/${twin}/stop`) : reading.abort())), { hidden: true });
   const composer = form('.card', send, chips, goal,
-    h('.actions', picker, button('Attach files', () => picker.click(), '.quiet'), h('.actions.end', stop, submit('Send'))));
+    h('.actions', picker, may('admin') && button('Attach files', () => picker.click(), '.quiet'), h('.actions.end', stop, submit('Send'))));
   // For each approval, the list of the goal that asked for it.
   const asked = new Map();
   const lists = new Set();
@@ -79,7 +81,8 @@ export default function talk(twin) {
       // A goal counts as the user's word, so a file's name must not read as a sentence.
       lines.push(`Attached file ${file.name.replace(/[^\p{L}\p{N}.-]+/gu, '_').slice(-60)}: ${cid}`);
     }
-    const events = stream(url`/interact/${twin}`, { goal: lines.join('\n'), attended: true });
+    reading = new AbortController();
+    const events = stream(url`/interact/${twin}`, { goal: lines.join('\n'), attended: true }, reading.signal);
     stop.hidden = false;
     try {
       // The draft stays until the node has taken the goal.
@@ -136,7 +139,7 @@ export default function talk(twin) {
   };
   const view = h('.talk', scroller, h('.composer', composer));
   view.ondragover = view.ondragleave = view.ondrop = event => {
-    if (!event.dataTransfer.types.includes('Files')) return;
+    if (!may('admin') || !event.dataTransfer.types.includes('Files')) return;
     event.preventDefault();
     view.classList.toggle('dropping', event.type === 'dragover');
     if (event.type === 'drop') attach(event.dataTransfer.files);
@@ -144,12 +147,12 @@ export default function talk(twin) {
   hello.hidden = true;
 
   return {
-    lead: 'Enter sends. Drop files here to attach them.',
+    lead: may('admin') ? 'Enter sends. Drop files here to attach them.' : 'Enter sends.',
     view,
     enter: toEnd,
     async load() {
       if (!loaded) {
-        const earlier = (await get(url`/memory/${twin}?limit=20`)).filter(entry => entry.role !== 'system');
+        const earlier = (may('read') ? await get(url`/memory/${twin}?limit=20`) : []).filter(entry => entry.role !== 'system');
         const calls = approvalList('.stack');
         addApprovals(waitingCalls().filter(call => call.twin_id === twin), calls);
         hello.hidden = earlier.length + log.children.length > 0;

@@ -3,7 +3,9 @@
 //! `run` starts a node from its configuration; `adapters` joins its rooms.
 
 mod adapters;
+mod process;
 mod run;
+mod telemetry;
 
 use std::{path::Path, process::ExitCode};
 

@@ -1,28 +1,28 @@
 //! `pagi run` and `pagi up`: the daemon, from the data directory to Ctrl-C.
 
 use std::{
-    ffi::OsStr,
     fs::{self, File},
     io::{self, Write},
     net::SocketAddr,
-    os::unix::{ffi::OsStrExt, process::CommandExt},
-    path::{Path, PathBuf},
-    process::Command,
+    path::Path,
     time::{Duration, Instant},
 };
 
 use pagi_api::{ApiError, Node, membership::Membership, swarm::NodeInfo, twins::CreateTwin};
 use pagi_control::{Control, ControlConfig, ControlError, Token};
 use pagi_store::StoreError;
+use pagi_update::Launch;
 use serde_json::{Value, json};
-use tracing_subscriber::EnvFilter;
 
 use pagi_cli::{
     CliError, Context, OutputClosed, Ready, RunArgs, config::Config, is_loopback, render,
     store_advice,
 };
 
-use crate::adapters::Running;
+use crate::{
+    adapters::Running,
+    process::{self, StopSignals},
+};
 
 /// The prototype's ports, bound with `--compat-ports`.
 const COMPAT_PORTS: [u16; 10] = [8000, 8002, 8003, 8004, 8005, 8006, 8007, 8008, 8010, 8083];
@@ -44,9 +44,13 @@ const LOOK_FOR_ROOM: Duration = Duration::from_secs(5);
 /// [`CliError`] with the part that failed and a next step.
 pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
     let start = Instant::now();
-    start_logging(ctx.verbose);
+    let traces = crate::telemetry::start(ctx.verbose);
     make_data_dir(&ctx.data_dir)?;
-    if let Some(link) = &args.join {
+    process::choose_build(&args, ctx).await?;
+    let _watchdog = process::feed_watchdog();
+    if let Some(link) = &args.join
+        && Launch::of_this_process() == Launch::First
+    {
         let source = args.passphrase.source();
         let link = invitation(link)?;
         let joined = pagi_cli::accept_again(&link, &ctx.data_dir, &source)?;
@@ -76,13 +80,18 @@ pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
     // Whoever reads that the node is ready may stop it at once.
     let mut stop = StopSignals::catch();
     let welcomed = welcome(&running, &control, twin_id, start, ctx).await;
-    let mut is_full = false;
+    process::report_ready();
+    let (mut is_full, mut switches) = (false, false);
     let ended: anyhow::Result<()> = match welcomed {
         Ok(()) => tokio::select! {
             reason = stop.received() => {
                 if !ctx.json {
                     ctx.note(&format!("{reason}: stopping"));
                 }
+                Ok(())
+            }
+            () = running.restart_wanted() => {
+                switches = true;
                 Ok(())
             }
             cause = running.failed() => {
@@ -98,9 +107,11 @@ pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
     tokio::select! {
         () = running.stop(Some(control)) => {}
         // What was acknowledged is on disk.
-        _ = stop.received() => std::process::exit(AT_ONCE),
+        _ = stop.signal() => std::process::exit(AT_ONCE),
     }
+    drop(traces);
     match ended {
+        Ok(()) if switches => Err(process::restart().into()),
         Err(cause) if is_full => start_again(cause.to_string(), &ctx.data_dir, &mut stop).await,
         ended => ended,
     }
@@ -156,25 +167,7 @@ async fn start_again(cause: String, dir: &Path, stop: &mut StopSignals) -> anyho
         }
     }
     tracing::warn!("there is room on the disk again: the node starts");
-    let error = match std::env::current_exe() {
-        Ok(program) => Command::new(at_present(program))
-            .args(std::env::args_os().skip(1))
-            .exec(),
-        Err(error) => error,
-    };
-    let cause = format!("the node cannot start itself again: {error}");
-    Err(CliError::new(cause, "start it again").into())
-}
-
-/// The file to start again for the `program` that runs. Linux marks the path of one that was replaced, as by
-/// an upgrade: then it is what took its place. Where nothing did, what runs is started again.
-fn at_present(program: PathBuf) -> PathBuf {
-    let replaced = program.as_os_str().as_bytes().strip_suffix(b" (deleted)");
-    let new = replaced.map(|path| PathBuf::from(OsStr::from_bytes(path)));
-    let mut found = [Some(program), new].into_iter().flatten();
-    found
-        .find(|path| path.is_file())
-        .unwrap_or_else(|| PathBuf::from("/proc/self/exe"))
+    Err(process::restart().into())
 }
 
 /// Whether there is too little room in `dir` for a node to start again. That is looked for again and again,
@@ -236,27 +229,6 @@ async fn welcome(
     }
 }
 
-/// Logs to stderr: warnings, more with `-v`, or what `PAGI_LOG` or `RUST_LOG` asks for.
-fn start_logging(verbose: u8) {
-    let default = match verbose {
-        0 => "warn",
-        1 => "warn,pagi=info,pagi_hive=info,pagi_swarm=info,pagi_twin=info,pagi_work=info",
-        _ => "info,pagi=debug,pagi_hive=debug,pagi_swarm=debug,pagi_twin=debug,pagi_work=debug",
-    };
-    let default = format!("{default},{}", pagi_swarm::LOG_FILTER);
-    let filter = EnvFilter::try_from_env("PAGI_LOG")
-        .or_else(|_| EnvFilter::try_from_default_env())
-        .unwrap_or_else(|_| EnvFilter::new(default));
-    // A second installation fails, which only happens where tests share a process. What cannot be
-    // written is not reported: that would go to stderr too, and end in a panic.
-    let _ = tracing_subscriber::fmt()
-        .log_internal_errors(false)
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr)
-        .with_ansi(false)
-        .try_init();
-}
-
 fn make_data_dir(dir: &Path) -> Result<(), CliError> {
     let made = std::fs::create_dir_all(dir);
     #[cfg(unix)]
@@ -280,6 +252,7 @@ async fn serve(data_dir: &Path, config: &Config, running: &Running) -> Result<Co
         )
     })?;
     let mut control = ControlConfig::new(token);
+    control.access_file = Some(data_dir.join("access.json"));
     control.unix_socket = Some(data_dir.join("control.sock"));
     // A proxy may hand on the name that others reach the node by.
     let domain = config.node.domain.split(':').next().unwrap_or_default();
@@ -308,7 +281,7 @@ async fn serve(data_dir: &Path, config: &Config, running: &Running) -> Result<Co
         .map_err(|error: ControlError| {
             CliError::new(
                 format!("the control API cannot be served: {error}"),
-                "choose another address, for instance --control 127.0.0.1:0",
+                error.next_step(),
             )
         })
 }
@@ -410,60 +383,9 @@ fn keys_line(kept: &str, pagi: &str) -> String {
     format!("{kept}, mode 0600 (`{pagi} key encrypt` puts them under a passphrase)")
 }
 
-/// The signals that stop a node in order, caught from when this is made on.
-struct StopSignals {
-    #[cfg(unix)]
-    caught: Option<[tokio::signal::unix::Signal; 2]>,
-}
-
-impl StopSignals {
-    fn catch() -> Self {
-        #[cfg(unix)]
-        {
-            use tokio::signal::unix::{SignalKind, signal};
-            let both = || {
-                std::io::Result::Ok([
-                    signal(SignalKind::terminate())?,
-                    signal(SignalKind::interrupt())?,
-                ])
-            };
-            Self {
-                caught: both().ok(),
-            }
-        }
-        #[cfg(not(unix))]
-        Self {}
-    }
-
-    /// Waits for the next one; gives its name.
-    async fn received(&mut self) -> &'static str {
-        #[cfg(unix)]
-        if let Some([terminate, interrupt]) = &mut self.caught {
-            return tokio::select! {
-                _ = terminate.recv() => "SIGTERM",
-                _ = interrupt.recv() => "Ctrl-C",
-            };
-        }
-        let _ = tokio::signal::ctrl_c().await;
-        "Ctrl-C"
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_program_that_was_replaced_is_followed_by_the_new_one() {
-        let dir = tempfile::tempdir().unwrap();
-        let (program, marked) = (dir.path().join("pagi"), dir.path().join("pagi (deleted)"));
-        assert_eq!(at_present(marked.clone()), Path::new("/proc/self/exe"));
-        fs::write(&program, "").unwrap();
-        assert_eq!(at_present(marked.clone()), program);
-        assert_eq!(at_present(program.clone()), program);
-        fs::write(&marked, "").unwrap();
-        assert_eq!(at_present(marked.clone()), marked);
-    }
 
     #[test]
     fn the_welcome_says_what_works_for_this_node_as_it_is() {

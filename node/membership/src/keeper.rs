@@ -212,7 +212,7 @@ impl Keeper {
                     Some(command) => self.handle(command).await,
                 },
                 Some(command) = gossip.recv() => self.handle(command).await,
-                _ = glance.tick() => self.glance().await,
+                _ = glance.tick(), if !self.pending.is_settled() => self.glance().await,
             };
             if let Err(error) = done {
                 tracing::error!(%error, "who belongs to the swarm could not be stored");

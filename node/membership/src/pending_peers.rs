@@ -89,6 +89,13 @@ impl PendingPeers {
         leaving.is_some_and(|since| now_ms < since.saturating_add(LEAVES_MS))
     }
 
+    /// Whether nothing can become due, so that no timer is needed.
+    pub fn is_settled(&self) -> bool {
+        self.guests
+            .values()
+            .all(|guest| guest.admitted && guest.welcomed && guest.leaving.is_none())
+    }
+
     /// What is to be done at `now_ms`.
     pub fn due(&mut self, now_ms: u64) -> Vec<Due> {
         let mut due = Vec::new();

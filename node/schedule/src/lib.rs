@@ -30,8 +30,10 @@ pub trait Host: Send + Sync {
     }
     /// Checks goal and recipients, and fills in the twin.
     async fn check(&self, spec: &mut NewSchedule) -> Result<(), ApiError>;
-    /// Runs the goal within its budget.
-    async fn run(&self, spec: &NewSchedule) -> (RunStatus, String);
+    /// Runs the goal within its budget, and notes the `approvals` that it leaves waiting.
+    async fn run(&self, spec: &NewSchedule, approvals: &mut Vec<u64>) -> (RunStatus, String);
+    /// What became of these approvals, once none waits any more.
+    fn answered(&self, approvals: &[u64]) -> Option<(RunStatus, String)>;
     /// Whether a scheduled goal could change something without asking, so that it must not be tried twice.
     fn may_act(&self) -> bool;
     /// The writes that put a result into the twin's inbox and, with `to_did`, its outbox.

@@ -87,6 +87,9 @@ impl Scheduler {
         match &entry.trigger {
             Trigger::Event(kind) => {
                 entry.seen = self.store.last_event_seq()?;
+                if entry.seen == before {
+                    return Ok(None);
+                }
                 let found = self.store.events_after(
                     before,
                     1,
@@ -98,10 +101,11 @@ impl Scheduler {
                         ..EventFilter::default()
                     },
                 )?;
-                Ok(found
-                    .first()
-                    .filter(|one| one.seq <= entry.seen)
-                    .map(|_| now))
+                let first = found.first().filter(|one| one.seq <= entry.seen);
+                entry.cause = first
+                    .and_then(|one| one.event.subject.as_ref())
+                    .map(|subject| format!("{kind} {subject:.200}"));
+                Ok(first.map(|_| now))
             }
             Trigger::Folder(folder) => {
                 entry.seen = fingerprint(folder).await.unwrap_or(before);
@@ -165,6 +169,7 @@ impl Scheduler {
                     id,
                     schedule_id: entry.id,
                     goal: entry.spec.goal.clone(),
+                    cause: entry.cause.take(),
                     due_at: local_text(due, &entry.zone()),
                     ..Run::default()
                 };
@@ -286,7 +291,7 @@ impl Scheduler {
         self.store
             .write(Batch::new().document(name(JOBS, job.run.id), json!(job)))
             .await?;
-        Ok(self.host.run(&job.spec).await)
+        Ok(self.host.run(&job.spec, &mut job.run.approvals).await)
     }
 
     async fn post(&self, mut job: Job) -> Result<(), ApiError> {

@@ -57,6 +57,9 @@ pub(crate) struct Entry {
     pub(crate) due: Option<i64>,
     /// The last event that was looked at, or the folder's fingerprint.
     pub(crate) seen: u64,
+    /// What made it due, until its run is made.
+    #[serde(skip)]
+    pub(crate) cause: Option<String>,
 }
 
 impl Entry {
@@ -292,6 +295,7 @@ impl Schedules for Scheduler {
             state: ScheduleState::Active,
             due: None,
             seen: 0,
+            cause: None,
         };
         self.activate(&mut entry).await?;
         let batch = changed(&entry).document(LAST_SCHEDULE_ID, id.into());
@@ -326,9 +330,22 @@ impl Schedules for Scheduler {
 
     async fn runs(&self, schedule: Option<u64>, limit: usize) -> Result<Vec<Run>, ApiError> {
         let runs = read_all::<Run>(&self.store, RUNS)?.into_values().rev();
-        Ok(runs
+        let mut runs: Vec<Run> = runs
             .filter(|run| schedule.is_none_or(|id| id == run.schedule_id))
             .take(limit)
-            .collect())
+            .collect();
+        for run in runs
+            .iter_mut()
+            .filter(|run| run.status == RunStatus::Waiting)
+        {
+            if let Some(outcome) = self.host.answered(&run.approvals) {
+                (run.status, run.output) = outcome;
+                // Runs are kept for longer than approvals.
+                self.store
+                    .write(Batch::new().document(name(RUNS, run.id), json!(run)))
+                    .await?;
+            }
+        }
+        Ok(runs)
     }
 }

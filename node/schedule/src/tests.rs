@@ -115,7 +115,10 @@ impl Host for Fake {
     async fn check(&self, _: &mut NewSchedule) -> Result<(), ApiError> {
         Ok(())
     }
-    async fn run(&self, _: &NewSchedule) -> (RunStatus, String) {
+    fn answered(&self, _: &[u64]) -> Option<(RunStatus, String)> {
+        None
+    }
+    async fn run(&self, _: &NewSchedule, _: &mut Vec<u64>) -> (RunStatus, String) {
         self.goals.fetch_add(1, SeqCst);
         if self.hangs.swap(false, SeqCst) {
             self.hanging.notify_one();

@@ -185,7 +185,7 @@ impl Store {
         const DELAY: std::time::Duration = std::time::Duration::from_millis(100);
         let batch = Batch::new().event(event).audit(audit).prepare()?;
         let backlog = self.inner.shared.deferred().add(batch);
-match backlog {
+        match backlog {
             Backlog::Started => {
                 let store = self.clone();
                 tokio::spawn(async move {

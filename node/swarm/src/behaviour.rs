@@ -293,8 +293,8 @@ pub(crate) struct NodeBehaviour {
     own_rate: Option<(Rate, Bucket)>,
     /// Whether a peer is connected that holds us to that rate.
     pub(crate) far_peers: bool,
-    /// Whether the process uses more memory than it should.
-    pub(crate) memory_short: bool,
+    /// Whether the process uses more memory than it should; read when a connection arrives, at most once a tick.
+    pub(crate) memory_short: Option<bool>,
     pub(crate) nat: Nat,
     pub(crate) dialer: Dialer,
     pub(crate) resolver: Arc<dyn Resolver>,
@@ -324,8 +324,12 @@ impl NetworkBehaviour for NodeBehaviour {
         local: &Multiaddr,
         remote: &Multiaddr,
     ) -> Result<(), ConnectionDenied> {
+        let limit = self.limits.max_memory_bytes;
+        let memory_short = *self
+            .memory_short
+            .get_or_insert_with(|| limit.is_some() && crate::memory::resident_bytes() > limit);
         let full = match ip(remote) {
-            _ if self.memory_short => Some(Full::Memory),
+            _ if memory_short => Some(Full::Memory),
             Some(ip) if !self.admission.arrives(connection, ip, Instant::now()) => {
                 Some(Full::Address)
             }

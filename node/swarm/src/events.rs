@@ -22,7 +22,6 @@ use crate::{
     error::SwarmError,
     gate::STRANGER,
     inbound::PeerEvent,
-    memory::resident_bytes,
     peers::{Link, usable},
     reach::ip,
     scoring,
@@ -82,9 +81,7 @@ impl NodeBehaviour {
             self.net.gossip.set_application_score(&peer, score);
         }
         self.part_with_offenders(now);
-        if let Some(limit) = self.limits.max_memory_bytes {
-            self.memory_short = resident_bytes().is_some_and(|bytes| bytes > limit);
-        }
+        self.memory_short = None;
         self.nat_tick(now);
         self.part_with_idle(now);
         self.count_held();

@@ -79,6 +79,40 @@ pub fn notify(parameters: &Value) -> Result<Value, ActError> {
     Ok(json!({"shown": wanted.title}))
 }
 
+/// Shows a notification, and on Linux runs `open` if it is clicked. Blocks until it is closed.
+///
+/// # Errors
+/// [`ActError::NoDesktop`].
+pub fn notify_and_open(
+    title: &str,
+    body: &str,
+    mut open: std::process::Command,
+) -> Result<(), ActError> {
+    // Some desktops keep notifications for ever, and each one that can be clicked holds a thread.
+    static CLICKABLE: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(16);
+    let place = CLICKABLE.try_acquire();
+    let mut notification = notify_rust::Notification::new();
+    if place.is_ok() && cfg!(target_os = "linux") {
+        notification.action("default", "Open");
+    }
+    let shown = notification
+        .appname("pagi")
+        .summary(title)
+        .body(body)
+        .show()
+        .map_err(|error| ActError::NoDesktop(error.to_string()))?;
+    #[cfg(target_os = "linux")]
+    if place.is_ok() {
+        // Its output holds a login, which does not belong in the log.
+        shown.wait_for_action(|action| {
+            if action == "default" {
+                let _ = open.output();
+            }
+        });
+    }
+    Ok(())
+}
+
 /// Writes `{path, content}` below `folder`; whole or not at all. Symbolic links that lead out of the
 /// folder are not followed.
 ///

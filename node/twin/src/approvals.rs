@@ -183,6 +183,14 @@ impl Mind {
             };
             batch = with_rule(batch, &mut rule);
         }
+        if !is_yes {
+            // Other pages that show the call must learn that it is answered.
+            let payload = json!({"approval": id, "tool": approval.tool, "state": approval.state});
+            batch = batch.event(
+                event_now(EventType::ActionRequested, "approvals", payload)
+                    .about_twin(&approval.twin_id),
+            );
+        }
         // On disk before the call: a crash must not have it made again.
         self.store().write(settled(batch, &approval)).await?;
         // It waits no longer, so nobody can answer it again while the tool runs.
@@ -261,7 +269,7 @@ impl Mind {
         }
     }
 
-    fn approval(&self, id: u64) -> Result<Approval, TwinError> {
+    pub(crate) fn approval(&self, id: u64) -> Result<Approval, TwinError> {
         let known = self.store().document(&call_name(id))?;
         let known = known.and_then(|known| serde_json::from_value(known).ok());
         Ok(at(

@@ -18,6 +18,7 @@ use pagi_policy::{Refusal, Subject, Verdict};
 use uuid::Uuid;
 
 use crate::{
+    SPAN_TARGET,
     about::{keep_fitting, lacks, none_there, remembered},
     context::Told,
     conversation::unanswered,
@@ -103,6 +104,8 @@ impl Mind {
     }
 
     /// Runs a goal of the node's user, or of a `guest`.
+    #[tracing::instrument(target = SPAN_TARGET, level = "trace", name = "invoke_agent", skip_all,
+        fields(gen_ai.operation.name = "invoke_agent", gen_ai.agent.id = twin_id, otel.status_code))]
     pub(crate) async fn reach(
         &self,
         twin_id: &str,

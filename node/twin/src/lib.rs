@@ -49,3 +49,6 @@ pub use guest::Guest;
 pub use halt::Stopped;
 pub use mind::{Mind, MindConfig, event_now};
 pub use thinking::InferError;
+
+/// The target of the spans that trace a goal. They hold names and outcomes, never what somebody wrote.
+pub const SPAN_TARGET: &str = "goal_spans";

@@ -10,7 +10,7 @@ use pagi_policy::Verdict;
 use serde_json::Value;
 
 use crate::{
-    Mind, TwinError,
+    Mind, SPAN_TARGET, TwinError,
     executive::Stop,
     planner::{
         self,
@@ -208,6 +208,8 @@ impl Mind {
     }
 
     /// Judges, calls and audits one tool call.
+    #[tracing::instrument(target = SPAN_TARGET, level = "trace", name = "execute_tool", skip_all,
+        fields(otel.name = format!("execute_tool {tool:.64}"), gen_ai.operation.name = "execute_tool", otel.status_code))]
     pub(crate) async fn call_tool(
         &self,
         trace: &mut Trace,
@@ -253,6 +255,9 @@ impl Mind {
             }
             Err(failure) => Err(failure),
         };
+        if result.is_err() {
+            tracing::Span::current().record("otel.status_code", "error");
+        }
         trace.tool_called(tool, parameters, &result, start).await?;
         Ok(result)
     }

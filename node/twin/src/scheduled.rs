@@ -1,7 +1,7 @@
 //! Goals for later: how they become schedules, and how they run when nobody watches.
 
 use pagi_api::{
-    approvals::Origin,
+    approvals::{ApprovalState, Origin},
     goal::{GoalRequest, GoalStatus, Interaction, StepKind},
     schedules::{NewSchedule, RunStatus},
 };
@@ -80,7 +80,11 @@ impl Mind {
     }
 
     /// Runs a schedule's goal. It leaves no memories and teaches nothing, since it comes again and again.
-    pub async fn run_scheduled(&self, spec: &NewSchedule) -> (RunStatus, String) {
+    pub async fn run_scheduled(
+        &self,
+        spec: &NewSchedule,
+        approvals: &mut Vec<u64>,
+    ) -> (RunStatus, String) {
         let request = GoalRequest {
             origin: Origin::Schedule,
             budget: Some(spec.budget),
@@ -90,6 +94,7 @@ impl Mind {
             Ok(done) => done,
             Err(error) => return (RunStatus::Failed, error.to_string()),
         };
+        approvals.extend(done.approvals.iter().map(|approval| approval.id));
         match done.status {
             _ if !done.approvals.is_empty() => (
                 RunStatus::Waiting,
@@ -99,6 +104,28 @@ impl Mind {
             GoalStatus::Completed => (RunStatus::Completed, done.output),
             GoalStatus::Failed | GoalStatus::Refused => (RunStatus::Failed, done.output),
         }
+    }
+
+    /// How the calls ended that a run left waiting; `None` while one has not.
+    #[must_use]
+    pub fn answered(&self, approvals: &[u64]) -> Option<(RunStatus, String)> {
+        let (mut status, mut lines) = (RunStatus::Completed, Vec::new());
+        for id in approvals {
+            let call = self.approval(*id).ok()?;
+            let result = words(&call.result).unwrap_or_else(|| call.result.to_string());
+            let end = match call.state {
+                ApprovalState::Waiting | ApprovalState::Begun => return None,
+                ApprovalState::Done => format!("was approved and called: {result:.500}"),
+                ApprovalState::Failed => format!("was approved, and failed: {result:.500}"),
+                ApprovalState::Refused => "was refused".to_owned(),
+                ApprovalState::Expired => "was not approved in time".to_owned(),
+            };
+            if call.state != ApprovalState::Done {
+                status = RunStatus::Failed;
+            }
+            lines.push(format!("`{}` {end}", call.tool));
+        }
+        (!lines.is_empty()).then(|| (status, lines.join("\n")))
     }
 
     /// Whether the mode or a rule lets scheduled goals act without asking.

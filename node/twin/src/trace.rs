@@ -501,6 +501,9 @@ impl Trace {
         artifact_cid: Option<String>,
     ) -> Result<Interaction, TwinError> {
         let twin_id = self.twin.twin_id.clone();
+        if status != GoalStatus::Completed {
+            tracing::Span::current().record("otel.status_code", "error");
+        }
         let (outcome, why) = match status {
             GoalStatus::Completed => (Outcome::Success, "goal completed"),
             GoalStatus::Failed => (Outcome::Failure, "goal failed"),

@@ -60,6 +60,7 @@ event_types! {
     EthicsRefused => "ethics_refused", "The ethics gate refused something.";
     TaskBroadcast => "task_broadcast", "Work was offered to the swarm.";
     TwinOnline => "twin_online", "A twin announced itself.";
+    NodeLeft => "node_left", "Another node of the swarm is no longer heard.";
     ScheduleChanged => "schedule_changed", "A schedule was added, paused, resumed or removed.";
     ScheduleRan => "schedule_ran", "A run of a schedule has its result.";
 }

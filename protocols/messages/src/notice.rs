@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{order::Order, rotation::RotationStatement, signed::Signed};
+use crate::{order::Order, release::Release, rotation::RotationStatement, signed::Signed};
 
 /// Longest credential or status list in a notice, bytes.
 pub const MAX_DOCUMENT_BYTES: usize = 32 * 1024;
@@ -19,6 +19,11 @@ pub enum Notice {
     Rotation {
         /// The statement of both keys.
         statement: RotationStatement,
+    },
+    /// A new build of the program.
+    Release {
+        /// Its manifest.
+        release: Signed<Release>,
     },
     /// Stop, or go on.
     Order {

@@ -198,7 +198,8 @@ impl Plan {
     }
 }
 
-async fn upload(
+/// Adds one file.
+pub async fn upload(
     client: &Client,
     path: &Path,
     pin: bool,

@@ -1,15 +1,17 @@
 //! Calls that wait for the user's word.
 
-use axum::{Json, extract::State};
+use axum::{Extension, Json, extract::State};
 use pagi_api::{
     ApiError, Thing,
-    approvals::{AnswerApproval, Approval, Approvals, ToolRule},
+    access::Right,
+    approvals::{Answer, AnswerApproval, Approval, ApprovalState, Approvals, ToolRule},
 };
 
 use super::{Api, Route};
 use crate::{
     extract::{JsonObject, Segment},
     failure::Failure,
+    rights::{ANY, APPROVE, Caller},
 };
 
 const TAG: &str = "tools";
@@ -17,14 +19,18 @@ const TAG: &str = "tools";
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::get("/approvals", list)
+            .needs(ANY)
+            .per_twin()
             .about(TAG, "List the calls that wait for the user's word")
-            .detail("With those that were answered, and what was said of tools for good.")
+            .detail("For the right `approve`. `read` also shows those that were answered, and the rules.")
             .gives::<Approvals>(),
         Route::post("/approvals/{approval}", answer)
+            .needs(APPROVE)
+            .per_twin()
             .about(TAG, "Have a call made, or not")
             .detail(
                 "`once` and `no` are for this call, `always` and `never` for the tool as well. 409 where it waits \
-                 no longer.",
+                 no longer. `always` and `never` need the right `admin`.",
             )
             .takes::<AnswerApproval>(r#"{"decision":"once"}"#)
             .gives::<Approval>(),
@@ -38,20 +44,48 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
-async fn list(State(api): State<Api>) -> Result<Json<Approvals>, Failure> {
-    Ok(Json(api.node.approvals().await?))
+async fn list(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+) -> Result<Json<Approvals>, Failure> {
+    Ok(Json(visible(&api, &caller).await?))
+}
+
+/// `read` shows all calls and rules, `approve` the calls that wait.
+async fn visible(api: &Api, caller: &Caller) -> Result<Approvals, ApiError> {
+    let mut all = api.node.approvals().await?;
+    let (reads, approves) = (caller.may(Right::Read), caller.may(Right::Approve));
+    all.calls.retain(|call| {
+        caller.sees(&call.twin_id) && (reads || approves && call.state == ApprovalState::Waiting)
+    });
+    all.rules
+        .retain(|rule| reads && rule.twin_id.as_ref().is_none_or(|id| caller.sees(id)));
+    Ok(all)
 }
 
 async fn answer(
     State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
     Segment(id): Segment,
     JsonObject(request): JsonObject<AnswerApproval>,
 ) -> Result<Json<Approval>, Failure> {
-    let number = id.parse().map_err(|_| ApiError::NotFound {
+    if matches!(request.decision, Answer::Always | Answer::Never) {
+        caller.require(Right::Admin, "making a rule")?;
+    }
+    let mut number = id.parse().ok();
+    if caller.twin().is_some() {
+        let calls = visible(&api, &caller).await?.calls;
+        number = number.filter(|id| calls.iter().any(|call| call.id == *id));
+    }
+    let number = number.ok_or(ApiError::NotFound {
         what: Thing::Approval,
         id,
     })?;
-    Ok(Json(api.node.answer(number, request).await?))
+    let mut answered = api.node.answer(number, request).await?;
+    if !caller.may(Right::Read) {
+        answered.result.take();
+    }
+    Ok(Json(answered))
 }
 
 async fn forget(

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use axum::{Json, extract::State};
+use axum::{Extension, Json, extract::State};
 use pagi_api::{
     ApiError,
     daily::{Forget, Login, Settings, Usage},
@@ -13,14 +13,19 @@ use super::{Api, Route};
 use crate::{
     extract::{JsonObject, Segment},
     failure::Failure,
+    rights::{ACT, ANY, Caller, Kind, READ},
 };
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::post("/interact/{twin_id}/stop", stop)
+            .needs(ACT)
+            .per_twin()
             .about("goals", "End the user's running goals of a twin")
             .gives::<Value>(),
         Route::post("/memory/{twin_id}/forget", forget)
+            .needs(ACT)
+            .per_twin()
             .about("twins", "Take an entry out of a twin's memory")
             .takes::<Forget>(r#"{"id":"MEMORY_ID"}"#)
             .gives::<Forget>(),
@@ -28,11 +33,14 @@ pub(super) fn routes() -> Vec<Route> {
             .about("node", "The text of config.toml")
             .gives::<Settings>(),
         Route::get("/usage", usage)
+            .needs(READ)
             .about("node", "Requests and tokens by day and model")
             .gives::<Vec<Usage>>(),
         Route::post("/ui/logins", login)
+            .needs(ANY)
+            .per_twin()
             .about("node", "Make a login to the web interface")
-            .detail("The page trades its `code` for a `token` at `POST /ui/session`.")
+            .detail("The page trades its `code` for a `token` at `POST /ui/session`. It has the caller's rights.")
             .gives::<Login>(),
     ]
 }
@@ -59,7 +67,13 @@ async fn usage(State(api): State<Api>) -> Result<Json<Vec<Usage>>, Failure> {
     Ok(Json(api.node.usage().await?))
 }
 
-async fn login(State(api): State<Api>) -> Result<Json<Login>, Failure> {
+async fn login(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+) -> Result<Json<Login>, Failure> {
+    if caller.kind == Kind::Phone {
+        return Err(Failure::not_granted("a phone cannot make logins".into()));
+    }
     let mut address = api.address.ok_or_else(|| {
         ApiError::invalid(
             "a browser cannot reach this node; start it with --control 127.0.0.1:8006",
@@ -71,7 +85,7 @@ async fn login(State(api): State<Api>) -> Result<Json<Login>, Failure> {
     Ok(Json(Login {
         url: format!(
             "http://{address}/#login={}",
-            api.sessions.new_code(Instant::now())?.expose()
+            api.sessions.new_code(caller, Instant::now())?.expose()
         ),
     }))
 }

@@ -1,14 +1,15 @@
 //! The event log and the audit log.
 
 use axum::{
-    Json,
+    Extension, Json,
     extract::State,
     http::{HeaderMap, HeaderName},
     response::Response,
 };
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, future::ready, stream};
 use pagi_api::{
-    ApiError, EventFilter, LoggedEvent, PublishEvent, PublishedEvent, Violation, swarm::AuditEntry,
+    ApiError, EventFilter, LoggedEvent, PublishEvent, PublishedEvent, Violation, access::Right,
+    swarm::AuditEntry,
 };
 use pagi_messages::EventType;
 use schemars::{JsonSchema, SchemaGenerator};
@@ -19,6 +20,7 @@ use super::{Api, Route, event, non_empty, problem_event};
 use crate::{
     extract::{JsonObject, Params},
     failure::Failure,
+    rights::{ANY, Caller, READ},
 };
 
 const TAG: &str = "events";
@@ -46,13 +48,16 @@ pub(super) fn routes() -> Vec<Route> {
                 "The event and its place in the log.",
             ),
         Route::get("/events", follow)
+            .needs(ANY)
+            .per_twin()
             .about(TAG, "Follow the event log")
             .detail(
                 "Server-sent events: `id` is the place in the log, `event` the event's type and \
                  `data` the event. Without `after` and `Last-Event-ID` it shows what happens from \
                  now on; with either, what came after that place first. A client that reconnects \
                  with the last `id` it saw misses nothing and sees nothing twice. A stream that \
-                 fails ends with an event `problem`.",
+                 fails ends with an event `problem`. Without the right `read` it is silent, except that \
+                 `approve` gets the events of approvals with no details.",
             )
             .query::<Follow>()
             .gives_as(
@@ -61,11 +66,14 @@ pub(super) fn routes() -> Vec<Route> {
                 "Events, each with this as its data.",
             ),
         Route::get("/events/log", log)
+            .needs(READ)
+            .per_twin()
             .about(TAG, "Read the event log")
             .detail("At most 1000 at a time. Pass `last` as the next `after`.")
             .query::<Log>()
             .gives_as("application/json", event_page, "Events, oldest first."),
         Route::get("/audit", audit)
+            .needs(READ)
             .about(TAG, "Read the audit log")
             .detail("Tool calls, refusals and acts of the MO; at most 1000 at a time.")
             .query::<Page>()
@@ -163,12 +171,23 @@ async fn publish(
 
 async fn follow(
     State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
     Params(query): Params<Follow>,
     headers: HeaderMap,
 ) -> Result<Response, Failure> {
     let after = last_event_id(&headers)?.or(query.after);
-    let filter = filter(query.event_type, query.twin_id, query.source)?;
-    let events = api.node.follow_events(after, filter).await?;
+    let filter = filter(
+        query.event_type,
+        caller.narrow(query.twin_id)?,
+        query.source,
+    )?;
+    let mut events = api.node.follow_events(after, filter).await?;
+    if !caller.may(Right::Read) {
+        let approves = caller.may(Right::Approve);
+        events = events
+            .try_filter_map(move |logged| ready(Ok(approval_hint(logged).filter(|_| approves))))
+            .boxed();
+    }
     let shown = stream::unfold(Some(events), |events| async {
         let mut events = events?;
         match events.next().await? {
@@ -183,12 +202,23 @@ async fn follow(
     Ok(api.stream(shown))
 }
 
+/// Who may approve but not read learns only that there is news of approvals.
+fn approval_hint(mut logged: LoggedEvent) -> Option<LoggedEvent> {
+    (logged.event.payload, logged.event.subject) = (Value::Null, None);
+    (logged.event.source == "approvals").then_some(logged)
+}
+
 async fn log(
     State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
     Params(query): Params<Log>,
 ) -> Result<Json<EventPage>, Failure> {
     let after = query.after.unwrap_or(0);
-    let filter = filter(query.event_type, query.twin_id, query.source)?;
+    let filter = filter(
+        query.event_type,
+        caller.narrow(query.twin_id)?,
+        query.source,
+    )?;
     let events = api
         .node
         .events(after, page_size(query.limit), filter)

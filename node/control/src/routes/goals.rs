@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::{
-    Json,
+    Extension, Json,
     extract::State,
     http::{HeaderMap, header},
     response::{IntoResponse, Response, sse},
@@ -11,6 +11,8 @@ use axum::{
 use futures::{Stream, stream};
 use pagi_api::{
     ApiError,
+    access::Right,
+    approvals::Origin,
     goal::{
         BuildContext, BuiltContext, GoalRequest, InferRequest, InferResponse, Interaction, Plan,
         PlanRequest, Progress,
@@ -22,6 +24,7 @@ use super::{Api, Route, event, problem_event};
 use crate::{
     extract::{JsonObject, Segment},
     failure::Failure,
+    rights::{ASK, Caller},
 };
 
 const TAG: &str = "goals";
@@ -34,6 +37,8 @@ const FIRST_NEWS: Duration = Duration::from_secs(1);
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::post("/interact/{twin_id}", interact)
+            .needs(ASK)
+            .per_twin()
             .about(TAG, "Give a twin a goal")
             .detail(
                 "With `Accept: text/event-stream` the steps come as they happen: events `step` and \
@@ -48,6 +53,8 @@ pub(super) fn routes() -> Vec<Route> {
                 "Steps as they happen, each with this as its data.",
             ),
         Route::post("/plan", plan)
+            .needs(ASK)
+            .per_twin()
             .about(TAG, "Plan a goal without running it")
             .takes::<PlanRequest>(r#"{"goal":"Check the disk and warn me above 80 %"}"#)
             .gives::<Plan>(),
@@ -71,8 +78,10 @@ pub(super) fn routes() -> Vec<Route> {
 
 async fn plan(
     State(api): State<Api>,
-    JsonObject(request): JsonObject<PlanRequest>,
+    Extension(caller): Extension<Caller>,
+    JsonObject(mut request): JsonObject<PlanRequest>,
 ) -> Result<Json<Plan>, Failure> {
+    request.twin_id = caller.narrow(request.twin_id)?;
     Ok(Json(api.node.plan(request).await?))
 }
 
@@ -99,10 +108,18 @@ async fn infer(
 
 async fn interact(
     State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
     Segment(twin_id): Segment,
     headers: HeaderMap,
-    JsonObject(request): JsonObject<GoalRequest>,
+    JsonObject(mut request): JsonObject<GoalRequest>,
 ) -> Result<Response, Failure> {
+    // The user's words count as permission for a call, and those of an MCP client do not. Rules go by the
+    // origin too, so only an admin chooses it.
+    if !caller.may(Right::Approve) {
+        (request.origin, request.attended) = (Origin::Mcp, false);
+    } else if !caller.may(Right::Admin) {
+        request.origin = Origin::User;
+    }
     if !wants_stream(&headers) {
         return Ok(Json(api.node.interact(&twin_id, request, None).await?).into_response());
     }

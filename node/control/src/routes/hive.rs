@@ -13,6 +13,7 @@ use super::{Api, Route, non_empty};
 use crate::{
     extract::{AnyJson, JsonObject, Params, Segment},
     failure::Failure,
+    rights::READ,
 };
 
 const SWARM: &str = "swarm";
@@ -25,27 +26,33 @@ const MOST: usize = 1000;
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::get("/swarm", swarm)
+            .needs(READ)
             .about(SWARM, "The swarm at a glance")
             .gives::<SwarmView>(),
         Route::get("/swarm/twins", swarm_twins)
+            .needs(READ)
             .about(
                 SWARM,
                 "List the twins known: here, heard lately, and heard before",
             )
             .gives::<Vec<KnownTwin>>(),
         Route::get("/peers", peers)
+            .needs(READ)
             .about(SWARM, "List the connected peers")
             .gives::<Vec<Peer>>(),
         Route::get("/mo", mo)
+            .needs(READ)
             .about(SWARM, "Who is Master Orchestrator, and why")
             .gives::<MoView>(),
         Route::post("/mo/step-down", step_down)
             .about(SWARM, "Give the role of Master Orchestrator up")
             .gives::<MoView>(),
         Route::get("/playbook", playbook)
+            .needs(READ)
             .about(PLAYBOOK, "Show the playbook")
             .gives::<PlaybookView>(),
         Route::get("/playbook/log", playbook_log)
+            .needs(READ)
             .about(PLAYBOOK, "List the playbook's revisions, newest first")
             .query::<Revisions>()
             .gives::<Vec<RevisionView>>(),
@@ -56,6 +63,7 @@ pub(super) fn routes() -> Vec<Route> {
             )
             .gives::<PlaybookCheck>(),
         Route::get("/playbook/diff", playbook_diff)
+            .needs(READ)
             .about(
                 PLAYBOOK,
                 "Show what differs between two revisions of the playbook",
@@ -63,10 +71,12 @@ pub(super) fn routes() -> Vec<Route> {
             .query::<Between>()
             .gives::<PlaybookDiff>(),
         Route::get("/artifacts", artifacts)
+            .needs(READ)
             .about(PLAYBOOK, "List the refinement artifacts, newest first")
             .query::<Artifacts>()
             .gives::<Vec<ArtifactView>>(),
         Route::get("/artifacts/{cid}", artifact)
+            .needs(READ)
             .about(PLAYBOOK, "Show a refinement artifact")
             .gives::<ArtifactView>(),
         Route::post("/artifacts/{cid}/approve", approve_artifact)

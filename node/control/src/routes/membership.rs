@@ -9,6 +9,7 @@ use super::{Api, Route};
 use crate::{
     extract::{JsonObject, MaybeObject, Segment},
     failure::Failure,
+    rights::READ,
 };
 
 const TAG: &str = "swarm";
@@ -16,6 +17,7 @@ const TAG: &str = "swarm";
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::get("/swarm/members", members)
+            .needs(READ)
             .about(TAG, "Who belongs to the swarm, and who was refused")
             .gives::<Membership>(),
         Route::post("/swarm/invitations", invite)
@@ -33,6 +35,7 @@ pub(super) fn routes() -> Vec<Route> {
             .takes::<NewRevocation>(r#"{"targets":["did:key:z6Mk…"]}"#)
             .gives::<Membership>(),
         Route::get("/network", network)
+            .needs(READ)
             .about(TAG, "How the node is reached, whom it keeps away, and its limits")
             .gives::<NetworkView>(),
         Route::post("/peers/bans", ban)

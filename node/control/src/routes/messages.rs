@@ -1,8 +1,11 @@
 //! Private messages: the one route that strangers use, and the twins' inboxes.
 
-use axum::{Json, extract::State, http::StatusCode};
-use pagi_api::messages::{
-    MarkRead, MarkedRead, MessageReceipt, ReceivedMessage, SendMessage, SentMessage, SentState,
+use axum::{Extension, Json, extract::State, http::StatusCode};
+use pagi_api::{
+    access::Right,
+    messages::{
+        MarkRead, MarkedRead, MessageReceipt, ReceivedMessage, SendMessage, SentMessage, SentState,
+    },
 };
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -12,6 +15,7 @@ use super::{Api, Route};
 use crate::{
     extract::{JsonObject, JsonText, Params, Segment},
     failure::Failure,
+    rights::{ACT, Caller, READ},
 };
 
 const TAG: &str = "messages";
@@ -41,6 +45,8 @@ pub(super) fn routes() -> Vec<Route> {
             .accepts()
             .gives::<MessageReceipt>(),
         Route::post("/messages/{twin_id}", send)
+            .needs(ACT)
+            .per_twin()
             .about(TAG, "Send a private message as a twin")
             .detail(
                 "To the node that announced the recipient's twin, or to `to_url`. What cannot be \
@@ -49,14 +55,20 @@ pub(super) fn routes() -> Vec<Route> {
             .takes::<SendMessage>(r#"{"to_did":"did:key:z6Mk…","body":"The disk is full."}"#)
             .gives::<SentMessage>(),
         Route::get("/messages/{twin_id}", inbox)
+            .needs(READ)
+            .per_twin()
             .about(TAG, "List the newest messages a twin received, oldest first")
             .query::<Inbox>()
             .gives::<Vec<ReceivedMessage>>(),
         Route::get("/messages/{twin_id}/sent", sent)
+            .needs(READ)
+            .per_twin()
             .about(TAG, "List what became of the newest messages a twin sent, oldest first")
             .query::<Sent>()
             .gives::<Vec<SentState>>(),
         Route::post("/messages/{twin_id}/read", mark_read)
+            .needs(ACT)
+            .per_twin()
             .about(TAG, "Mark messages as read")
             .takes::<MarkRead>(r#"{"seqs":[1,2]}"#)
             .gives::<MarkedRead>(),
@@ -91,9 +103,13 @@ async fn receive(
 
 async fn send(
     State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
     Segment(twin_id): Segment,
     JsonObject(request): JsonObject<SendMessage>,
 ) -> Result<Json<SentMessage>, Failure> {
+    if request.to_url.is_some() {
+        caller.require(Right::Admin, "sending to an address")?;
+    }
     Ok(Json(api.node.send_message(&twin_id, request).await?))
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Each submodule holds some handlers and, beside them, their rows of the table.
 
+mod access;
 mod approvals;
 mod content;
 mod daily;
@@ -18,6 +19,7 @@ mod tasks;
 mod tools;
 mod trust;
 mod twins;
+mod updates;
 
 use std::{convert::Infallible, sync::Arc};
 
@@ -41,6 +43,7 @@ use crate::{
     config::Limits,
     failure::Failure,
     guard::{Guard, guard},
+    rights::{Needs, authorize},
     shield::shield,
     work::{Work, run_to_the_end},
 };
@@ -53,6 +56,8 @@ pub(crate) struct Api {
     pub(crate) limits: Limits,
     pub(crate) work: Work,
     pub(crate) sessions: Arc<crate::sessions::Sessions>,
+    pub(crate) holders: Arc<crate::holders::Holders>,
+    pub(crate) phones: Arc<crate::phone::PhoneListener>,
     /// Where a browser reaches it.
     pub(crate) address: Option<std::net::SocketAddr>,
 }
@@ -98,6 +103,7 @@ pub(crate) fn table() -> Vec<Route> {
         goals::routes(),
         schedules::routes(),
         daily::routes(),
+        updates::routes(),
         approvals::routes(),
         tools::routes(),
         mcp::routes(),
@@ -107,6 +113,7 @@ pub(crate) fn table() -> Vec<Route> {
         hive::routes(),
         tasks::routes(),
         content::routes(),
+        access::routes(),
         node::routes(),
     ]
     .into_iter()
@@ -124,6 +131,8 @@ pub fn router(node: Arc<dyn Node>, guard: Guard, max_body_bytes: usize, limits: 
             limits,
             work: Work::default(),
             sessions: Arc::default(),
+            holders: Arc::default(),
+            phones: Arc::default(),
             address: None,
         },
         guard,
@@ -133,24 +142,30 @@ pub fn router(node: Arc<dyn Node>, guard: Guard, max_body_bytes: usize, limits: 
 /// As [`router`], with the server's own bookkeeping of work in flight.
 pub(crate) fn build(api: Api, mut outer_guard: Guard) -> Router {
     outer_guard.sessions = api.sessions.clone();
+    outer_guard.holders = api.holders.clone();
+    let for_phones = outer_guard.is_for_phones();
+    let only = |needs| from_fn_with_state(needs, authorize);
     let mut open = Vec::new();
     let mut router = Router::new();
-    for (path, handler) in crate::web::routes() {
+    for (path, handler) in crate::web::routes(for_phones) {
         open.push(path);
         router = router.route(path, handler);
     }
     for route in table() {
-        if route.open {
+        if !route.open {
+            router = router.route(route.path, route.handler.route_layer(only(route.needs)));
+        } else if !for_phones {
+            // What is open to this machine is not thereby open to its network.
             open.push(route.path);
+            router = router.route(route.path, route.handler);
         }
-        router = router.route(route.path, route.handler);
     }
     router
         .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
         .layer(from_fn_with_state(api.clone(), run_to_the_end))
         // Outside that layer, because a closed connection is how an MCP client cancels.
-        .route("/mcp", crate::mcp::route(&api))
+        .route("/mcp", crate::mcp::route(&api).layer(only(Needs::ADMIN)))
         .layer(from_fn_with_state(outer_guard.with_open_paths(open), guard))
         .layer(from_fn(shield))
         .with_state(api)

@@ -15,7 +15,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{Api, Route};
-use crate::failure::Failure;
+use crate::{failure::Failure, rights::READ};
 
 const TAG: &str = "node";
 const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -23,6 +23,7 @@ const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::get("/status", status)
+            .needs(READ)
             .about(TAG, "The node at a glance")
             .gives::<NodeInfo>(),
         Route::get("/healthz", healthz)

@@ -5,10 +5,12 @@ use axum::{
     http::Method,
     routing::{self, MethodRouter},
 };
+use pagi_api::access::Right;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::Value;
 
 use super::Api;
+use crate::rights::{Needs, Scope};
 
 /// Writes a type's JSON Schema, or a reference to it.
 pub(crate) type Schema = fn(&mut SchemaGenerator) -> Value;
@@ -42,6 +44,7 @@ pub(crate) struct Route {
     pub(crate) detail: &'static str,
     /// Whether it needs no token.
     pub(crate) open: bool,
+    pub(crate) needs: Needs,
     pub(crate) query: Option<Schema>,
     pub(crate) takes: Option<Takes>,
     pub(crate) status: u16,
@@ -59,6 +62,7 @@ impl Route {
             summary: "",
             detail: "",
             open: false,
+            needs: Needs::ADMIN,
             query: None,
             takes: None,
             status: 200,
@@ -101,6 +105,22 @@ impl Route {
     /// What else there is to know.
     pub(crate) fn detail(mut self, detail: &'static str) -> Self {
         self.detail = detail;
+        self
+    }
+
+    /// A token with all these rights may call it; without this, only `admin` may.
+    pub(crate) fn needs(mut self, rights: &'static [Right]) -> Self {
+        self.needs.rights = rights;
+        self
+    }
+
+    /// A token for one twin may call it too. A twin in the path is checked; any other is up to the handler.
+    pub(crate) fn per_twin(mut self) -> Self {
+        self.needs.scope = if self.path.contains("{twin_id}") {
+            Scope::Path
+        } else {
+            Scope::Handler
+        };
         self
     }
 

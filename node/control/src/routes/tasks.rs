@@ -13,6 +13,7 @@ use super::{Api, Route, event, goals::wants_stream};
 use crate::{
     extract::{JsonObject, Segment},
     failure::Failure,
+    rights::READ,
 };
 
 const TAG: &str = "tasks";
@@ -32,12 +33,14 @@ pub(super) fn routes() -> Vec<Route> {
             .accepts()
             .gives::<SwarmTask>(),
         Route::get("/swarm/tasks", list)
+            .needs(READ)
             .about(
                 TAG,
                 "List tasks given to the swarm, and tasks of others that this node works on",
             )
             .gives::<SwarmTasks>(),
         Route::get("/swarm/tasks/{task_id}", show)
+            .needs(READ)
             .about(TAG, "A task given to the swarm")
             .detail(
                 "With `Accept: text/event-stream` what happens to it comes as it happens: first \

@@ -14,6 +14,7 @@ use super::{Api, Route};
 use crate::{
     extract::{JsonObject, MaybeObject, Segment},
     failure::Failure,
+    rights::READ,
 };
 
 const TAG: &str = "tools";
@@ -28,8 +29,13 @@ pub(super) fn routes() -> Vec<Route> {
             )
             .creates()
             .gives::<Tool>(),
-        Route::get("/tools", list).about(TAG, "List every tool").gives::<Vec<Tool>>(),
+        Route::get("/tools", list)
+            .needs(READ)
+            .about(TAG, "List every tool")
+            .gives::<Vec<Tool>>(),
         Route::get("/tools/{twin_id}", list_for_twin)
+            .needs(READ)
+            .per_twin()
             .about(TAG, "List a twin's tools and which of them it may call")
             .gives::<Vec<Tool>>(),
         Route::delete("/tools/{twin_id}", unregister)

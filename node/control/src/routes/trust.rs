@@ -13,6 +13,7 @@ use super::{Api, Route};
 use crate::{
     extract::{JsonObject, Params, Segment},
     failure::Failure,
+    rights::READ,
 };
 
 const TAG: &str = "trust";
@@ -20,6 +21,8 @@ const TAG: &str = "trust";
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::get("/contacts/{twin_id}", contacts)
+            .needs(READ)
+            .per_twin()
             .about(TAG, "Show whom a twin listens to")
             .gives::<Contacts>(),
         Route::patch("/contacts/{twin_id}", change_contacts)
@@ -34,6 +37,7 @@ pub(super) fn routes() -> Vec<Route> {
             )
             .gives::<RotatedKey>(),
         Route::get("/halt", halt)
+            .needs(READ)
             .about(TAG, "Show whether the node is stopped, and by which orders")
             .gives::<Halt>(),
         Route::post("/halt", order)

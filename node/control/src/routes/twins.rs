@@ -1,8 +1,9 @@
 //! Twins, their memory, their emotion and their acts.
 
-use axum::{Json, extract::State, http::StatusCode};
+use axum::{Extension, Json, extract::State, http::StatusCode};
 use pagi_api::{
     ApiError, Violation,
+    access::Right,
     twins::{
         ActOutcome, ActRequest, AppendMemory, CreateTwin, Emotion, Memory, SetEmotion, Twin,
         TwinDid,
@@ -16,6 +17,7 @@ use super::{Api, Route, beside, non_empty};
 use crate::{
     extract::{JsonObject, MaybeObject, Params, Segment},
     failure::Failure,
+    rights::{ACT, ANY, Caller, READ},
 };
 
 const TWINS: &str = "twins";
@@ -34,9 +36,19 @@ pub(super) fn routes() -> Vec<Route> {
             .or_nothing()
             .creates()
             .gives::<Twin>(),
-        Route::get("/twins", list).about(TWINS, "List the twins").gives::<Vec<Twin>>(),
-        Route::get("/twins/{twin_id}", show).about(TWINS, "Show a twin").gives::<Twin>(),
+        Route::get("/twins", list)
+            .needs(ANY)
+            .per_twin()
+            .about(TWINS, "List the twins")
+            .gives::<Vec<Twin>>(),
+        Route::get("/twins/{twin_id}", show)
+            .needs(READ)
+            .per_twin()
+            .about(TWINS, "Show a twin")
+            .gives::<Twin>(),
         Route::get("/twins/{twin_id}/did", did)
+            .needs(READ)
+            .per_twin()
             .about(TWINS, "Show a twin's DID and DID document")
             .detail("The document's own fields stand beside it as well.")
             .gives::<TwinDid>(),
@@ -49,18 +61,26 @@ pub(super) fn routes() -> Vec<Route> {
             .takes::<Map<String, Value>>(r#"{"status":"paused","note":null}"#)
             .gives::<Twin>(),
         Route::post("/memory/{twin_id}", append)
+            .needs(ACT)
+            .per_twin()
             .about(MEMORY, "Add to a twin's memory")
             .takes::<AppendMemory>(r#"{"role":"user","content":"Disks fill up on Fridays."}"#)
             .gives::<Memory>(),
         Route::get("/memory/{twin_id}", memories)
+            .needs(READ)
+            .per_twin()
             .about(MEMORY, "List a twin's newest memories, oldest first")
             .query::<Newest>()
             .gives::<Vec<Memory>>(),
         Route::get("/memory/{twin_id}/search", search)
+            .needs(READ)
+            .per_twin()
             .about(MEMORY, "Search a twin's memory, best first")
             .query::<Search>()
             .gives::<Vec<Memory>>(),
         Route::get("/emotion/{twin_id}", emotion)
+            .needs(READ)
+            .per_twin()
             .about(EMOTION, "Show a twin's emotion")
             .gives::<Emotion>(),
         Route::post("/emotion/{twin_id}", set_emotion)
@@ -102,8 +122,22 @@ async fn create(
     ))
 }
 
-async fn list(State(api): State<Api>) -> Result<Json<Vec<Twin>>, Failure> {
-    Ok(Json(api.node.twins().await?))
+async fn list(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+) -> Result<Json<Vec<Twin>>, Failure> {
+    let mut twins = api.node.twins().await?;
+    twins.retain(|twin| caller.sees(&twin.twin_id));
+    if !caller.may(Right::Read) {
+        // Enough to choose a twin and to name it.
+        for state in twins
+            .iter_mut()
+            .filter_map(|twin| twin.state.as_object_mut())
+        {
+            state.retain(|key, _| key == "name" || key == "status");
+        }
+    }
+    Ok(Json(twins))
 }
 
 async fn show(State(api): State<Api>, Segment(twin_id): Segment) -> Result<Json<Twin>, Failure> {

@@ -25,6 +25,7 @@ use crate::DEADLINE;
 #[derive(Clone)]
 enum Target {
     Tcp(SocketAddr),
+    Tls(SocketAddr, String),
     Unix(PathBuf),
 }
 
@@ -84,6 +85,13 @@ impl Client {
         }
     }
 
+    pub fn tls(addr: SocketAddr, fingerprint: &str) -> Self {
+        Self {
+            target: Target::Tls(addr, fingerprint.into()),
+            headers: Vec::new(),
+        }
+    }
+
     pub fn unix(path: &Path) -> Self {
         Self {
             target: Target::Unix(path.to_owned()),
@@ -135,7 +143,7 @@ impl Client {
         }
     }
 
-    async fn open(
+    pub async fn open(
         &self,
         method: &str,
         path: &str,
@@ -153,6 +161,9 @@ impl Client {
             match &self.target {
                 Target::Tcp(addr) => {
                     exchange(TcpStream::connect(addr).await.unwrap(), request).await
+                }
+                Target::Tls(addr, fingerprint) => {
+                    exchange(crate::pinned::connect(*addr, fingerprint).await, request).await
                 }
                 Target::Unix(path) => {
                     exchange(UnixStream::connect(path).await.unwrap(), request).await

@@ -31,7 +31,11 @@ async fn every_documented_example_works_and_answers_as_documented() {
             {
                 continue; // Files need a real store; the tests of `pagi ipfs` go through these.
             }
+            if template == "/phones/{name}" {
+                continue; // It needs a paired phone; the tests of rights have one.
+            }
             let path = template
+                .replace("{name}", "anna")
                 .replace("{twin_id}", "t1")
                 .replace("{tool_name}", "calculator")
                 .replace("{plugin_name}", "text_stats")

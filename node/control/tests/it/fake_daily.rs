@@ -1,13 +1,16 @@
 //! Schedules and settings of the node in memory.
 
 use async_trait::async_trait;
-use pagi_api::{ApiError, daily::*, schedules::*};
+use pagi_api::{ApiError, daily::*, schedules::*, updates::*};
 
 use crate::fake_node::FakeNode;
 
 #[async_trait]
 impl Daily for FakeNode {
     fn schedules(&self) -> &dyn Schedules {
+        self
+    }
+    fn updates(&self) -> &dyn Updates {
         self
     }
     async fn stop_goals(&self, _: &str) -> Result<(), ApiError> {
@@ -40,5 +43,27 @@ impl Schedules for FakeNode {
     }
     async fn runs(&self, _: Option<u64>, _: usize) -> Result<Vec<Run>, ApiError> {
         Ok(Default::default())
+    }
+}
+
+#[async_trait]
+impl Updates for FakeNode {
+    async fn status(&self) -> Result<UpdateStatus, ApiError> {
+        Ok(Default::default())
+    }
+    async fn check(&self) -> Result<UpdateStatus, ApiError> {
+        Ok(Default::default())
+    }
+    async fn set_policy(&self, _: UpdatePolicy) -> Result<UpdateStatus, ApiError> {
+        Ok(Default::default())
+    }
+    async fn apply(&self) -> Result<UpdateStatus, ApiError> {
+        Ok(Default::default())
+    }
+    async fn roll_back(&self) -> Result<UpdateStatus, ApiError> {
+        Ok(Default::default())
+    }
+    async fn release(&self, release: NewRelease) -> Result<NewRelease, ApiError> {
+        Ok(release)
     }
 }

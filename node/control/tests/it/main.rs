@@ -20,6 +20,8 @@ mod fuzz;
 mod goals;
 mod lifecycle;
 mod messages;
+mod pinned;
+mod rights;
 mod sockets;
 mod twins;
 

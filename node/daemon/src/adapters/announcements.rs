@@ -1,4 +1,4 @@
-//! Notices: orders, rotations, credentials and status lists, on their way to and from other nodes.
+//! Notices: orders, rotations, releases, credentials and status lists, on their way to and from other nodes.
 //!
 //! A notice is gossiped when it is made. A node that was not there asks the peers it meets, and one of
 //! them now and then, for those they hold: [`ASK`] as a request, a list of notices as the reply.
@@ -18,6 +18,7 @@ use pagi_messages::{
 use pagi_swarm::{GossipMessage, Swarm};
 use pagi_trust::{Credentials, Doubt, Heard};
 use pagi_twin::{Mind, TwinError};
+use pagi_update::{Offer, Updater};
 use serde_json::Value;
 
 /// How long that answer may take.
@@ -32,7 +33,7 @@ const LET_IN_PAUSE: Duration = Duration::from_secs(2);
 /// How often a peer is asked again.
 const ASK_PERIOD: Duration = Duration::from_secs(30);
 /// Most notices of one kind in an answer.
-const MAX_OF_A_KIND: usize = MAX_NOTICES / 4;
+const MAX_OF_A_KIND: usize = MAX_NOTICES / 5;
 /// Bytes of the longest answer.
 const MAX_ANSWER: usize = 512 * 1024;
 
@@ -51,6 +52,8 @@ pub struct Board {
     mind: Mind,
     /// The credentials.
     pub credentials: Credentials,
+    /// The releases.
+    pub updater: Arc<Updater>,
     /// The notice topic.
     pub topic: String,
     swarm_name: String,
@@ -63,6 +66,7 @@ impl Board {
         hive: Hive,
         mind: Mind,
         credentials: Credentials,
+        updater: Updater,
         swarm_name: String,
         authority: Authority,
     ) -> Self {
@@ -72,6 +76,7 @@ impl Board {
             hive,
             mind,
             credentials,
+            updater: Arc::new(updater),
             swarm_name,
             authority,
         }
@@ -101,6 +106,16 @@ impl Board {
     pub async fn hear(&self, notice: &Notice) -> Heard {
         match notice {
             Notice::Rotation { statement } => self.hear_rotation(statement).await,
+            Notice::Release { release } => match self.updater.hear(release.clone()) {
+                Ok(Offer::New) => Heard::New,
+                Ok(Offer::Stale) => Heard::Known,
+                Ok(Offer::Untrusted) => Heard::Passing,
+                Ok(Offer::Invalid) => Heard::Bad("a forged or malformed release".to_owned()),
+                Err(error) => {
+                    tracing::warn!(%error, "a release was not kept");
+                    Heard::Known
+                }
+            },
             Notice::Order { order } => {
                 let order = match order.clone().verify() {
                     Ok(order) => order,
@@ -284,6 +299,12 @@ impl Board {
                 order: standing.signed.clone(),
             })
             .collect();
+        held.extend(
+            self.updater
+                .releases()
+                .into_iter()
+                .map(|release| Notice::Release { release }),
+        );
         let rotations = self.mind.rotations().unwrap_or_default();
         let rotations = rotations.into_iter().take(MAX_OF_A_KIND);
         held.extend(rotations.map(|statement| Notice::Rotation { statement }));
@@ -327,7 +348,7 @@ impl Board {
     }
 
     /// The connected peers that are let in: what strangers hold is not worth the work.
-    async fn let_in(&self) -> Vec<String> {
+    pub async fn let_in(&self) -> Vec<String> {
         let peers = self.swarm.peers().await.unwrap_or_default().into_iter();
         let inside = peers.filter(|peer| peer.admitted);
         inside.map(|peer| peer.peer_id).collect()

@@ -49,7 +49,8 @@ fn failure(error: pagi_plugin_host::ToolError) -> CallFailure {
 
 fn needs_model(spec: &ToolSpec) -> bool {
     spec.source == ToolSource::Skill
-        || spec.name == SCHEDULE_GOAL
+        || [SCHEDULE_GOAL, super::updates::CHECK, super::updates::APPLY]
+            .contains(&spec.name.as_str())
         || super::swarm_tools::NAMES.contains(&spec.name.as_str())
 }
 
@@ -110,7 +111,7 @@ impl Tools for Gateway {
     fn facts(&self, name: &str, parameters: &Value) -> Option<CallFacts> {
         let tool = info(self.host().get(real_name(name))?);
         let risk = match tool.name.as_str() {
-            RUN_SCRIPT => Risk::RunsCode,
+            RUN_SCRIPT | super::updates::APPLY => Risk::RunsCode,
             "fetch_url" => Risk::Browses,
             "remember" => Risk::Remembers,
             _ if !tool.read_only => Risk::Acts,

@@ -144,6 +144,7 @@ impl Heard {
         let mut glance = tokio::time::interval(GLANCE);
         glance.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut hour = tokio::time::interval_at(tokio::time::Instant::now() + HOUR, HOUR);
+        let mut nodes = Vec::new();
         loop {
             tokio::select! {
                 _ = glance.tick() => {}
@@ -156,6 +157,22 @@ impl Heard {
             }
             self.look();
             self.keep().await;
+            self.log_departures(&mut nodes).await;
+        }
+    }
+
+    /// Logs which of `nodes` are gone, and brings the list up to date.
+    async fn log_departures(&self, nodes: &mut Vec<Did>) {
+        let before = std::mem::replace(nodes, self.hive.nodes());
+        for did in before.iter().filter(|did| !nodes.contains(did)) {
+            let event = pagi_twin::event_now(
+                EventType::NodeLeft,
+                "swarm",
+                serde_json::json!({"did": did}),
+            );
+            if let Err(error) = self.store.append_event(event.about(did.as_str())).await {
+                tracing::warn!(%error, "a departure was not logged");
+            }
         }
     }
 

@@ -26,6 +26,7 @@ mod schedules;
 mod start;
 mod swarm_tools;
 mod trust;
+mod updates;
 mod views;
 mod votes;
 mod work;
@@ -65,6 +66,11 @@ impl Running {
     /// Waits until the store can keep nothing any more, for want of a disk that works; gives the cause.
     pub async fn failed(&self) -> StoreError {
         self.store.closed().await.unwrap_or(StoreError::Closed)
+    }
+
+    /// Waits until another build of the program is to run.
+    pub async fn restart_wanted(&self) {
+        self.node.board.updater.restart_wanted().await;
     }
 
     /// Stops everything, in order.

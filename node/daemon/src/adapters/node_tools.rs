@@ -82,6 +82,7 @@ pub fn register(
     for tool in tools
         .into_iter()
         .chain(trust::tools(mind, board))
+        .chain(super::updates::tools(&board.updater))
         .chain(swarm_tools::tools(market, files))
     {
         gateway.host().register_native(Arc::new(tool))?;

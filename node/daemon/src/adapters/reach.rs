@@ -277,7 +277,7 @@ pub async fn metrics(
         let name = name.as_str();
         let present = PRESENT.contains(&name) || PRESENT_LOG.contains(&name);
         put(
-            &format!("pagi_swarm_{name}"),
+            &format!("pagi_swarm_{name}{}", if present { "" } else { "_total" }),
             if present { "gauge" } else { "counter" },
             "See the swarm statistics.",
             value.as_f64().unwrap_or(0.0),

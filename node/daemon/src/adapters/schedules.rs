@@ -1,6 +1,10 @@
 //! The mind, the mail and the web as schedules need them, and the tool that makes a schedule.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use pagi_api::{ApiError, schedules::*};
@@ -23,6 +27,7 @@ struct Rooms {
     mind: Mind,
     web: Web,
     node: Did,
+    data_dir: PathBuf,
 }
 
 pub(super) fn open(
@@ -30,11 +35,13 @@ pub(super) fn open(
     mind: &Mind,
     gateway: &Gateway,
     node: &Did,
+    data_dir: &Path,
 ) -> Result<Arc<Scheduler>, ApiError> {
     let rooms = Rooms {
         mind: mind.clone(),
         web: gateway.host().web().clone(),
         node: node.clone(),
+        data_dir: data_dir.to_owned(),
     };
     let scheduler = Scheduler::open(store.clone(), Arc::new(rooms))?;
     gateway
@@ -94,8 +101,12 @@ impl Host for Rooms {
         self.messages(spec, &Run::default()).map(drop)
     }
 
-    async fn run(&self, spec: &NewSchedule) -> (RunStatus, String) {
-        self.mind.run_scheduled(spec).await
+    async fn run(&self, spec: &NewSchedule, approvals: &mut Vec<u64>) -> (RunStatus, String) {
+        self.mind.run_scheduled(spec, approvals).await
+    }
+
+    fn answered(&self, approvals: &[u64]) -> Option<(RunStatus, String)> {
+        self.mind.answered(approvals)
     }
 
     fn may_act(&self) -> bool {
@@ -105,7 +116,9 @@ impl Host for Rooms {
     fn messages(&self, spec: &NewSchedule, run: &Run) -> Result<Batch, ApiError> {
         let text = format!(
             "{}\n(schedule {}, run {})",
-            run.output, run.schedule_id, run.id
+            run.text(),
+            run.schedule_id,
+            run.id
         );
         Ok(self
             .mind
@@ -118,9 +131,21 @@ impl Host for Rooms {
             "schedule {} has a result: `pagi schedule runs` shows it",
             run.schedule_id
         );
-        let notice = json!({"title": format!("{:.80}", run.goal), "body": format!("{:.400}", run.output.replace('<', "‹"))});
+        let page = if run.status == RunStatus::Waiting {
+            "approvals"
+        } else {
+            "schedules"
+        };
+        let mut open = std::process::Command::new(crate::process::own_file());
+        open.args(["ui", page, "--data-dir"])
+            .arg(&self.data_dir)
+            .env_remove("PAGI_CONTROL");
+        let (title, body) = (
+            format!("{:.80}", run.goal),
+            format!("{:.400}", run.text().replace('<', "‹")),
+        );
         tokio::task::spawn_blocking(move || {
-            if let Err(error) = pagi_twin::actuator::notify(&notice) {
+            if let Err(error) = pagi_twin::actuator::notify_and_open(&title, &body, open) {
                 tracing::debug!(%error, "a result was not shown on the desktop");
             }
         });

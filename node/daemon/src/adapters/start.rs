@@ -18,6 +18,7 @@ use pagi_replication::Log;
 use pagi_store::Store;
 use pagi_swarm::{Inbound, Swarm, SwarmConfig, SwarmError};
 use pagi_twin::{Mind, MindConfig, identity::KeyStore};
+use pagi_update::{UpdateFolder, Updater};
 use pagi_work::{Driver, Work};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -86,8 +87,9 @@ impl Running {
             git.as_ref(),
         )
         .map_err(|error| cannot("the native tools", &error, "report this as a bug"))?;
-        let scheduler = super::schedules::open(&base.store, &mind, &gateway, base.identity.did())
-            .map_err(|error| cannot("the schedules", &error, RESTORE))?;
+        let scheduler =
+            super::schedules::open(&base.store, &mind, &gateway, base.identity.did(), data_dir)
+                .map_err(|error| cannot("the schedules", &error, RESTORE))?;
         let plugins_seen = gateway.sight().await;
         gateway.discover().await;
         let mcp_servers =
@@ -168,12 +170,13 @@ impl Running {
 
 impl PagiNode {
     /// Starts what keeps the node's knowledge fresh.
-    fn upkeep(&self, plugins_seen: Option<pagi_gateway::Sight>) -> [JoinHandle<()>; 7] {
+    fn upkeep(&self, plugins_seen: Option<pagi_gateway::Sight>) -> [JoinHandle<()>; 8] {
         let gateway = self.gateway.clone();
         [
             tokio::spawn(async move { gateway.watch(plugins_seen).await }),
             peer_exchange::spawn(self.swarm.clone(), self.hive.clone(), self.gate.clone()),
             tokio::spawn(self.board.clone().keep_asking()),
+            tokio::spawn(self.board.updater.clone().drive()),
             tokio::spawn(self.heard.clone().watch()),
             tokio::spawn(content::announce_pins(self.swarm.clone())),
             tokio::spawn(self.mind.clone().read_ahead()),
@@ -423,17 +426,33 @@ impl<'a> Base<'a> {
             store: self.store.clone(),
         });
         let me = self.identity.did().clone();
-        let board = Arc::new(announcements::Board::new(
-            swarm.clone(),
-            hive.clone(),
-            mind.clone(),
-            pagi_trust::Credentials::new(me, self.store.clone(), keys),
-            self.place.network.clone(),
-            announcements::Authority {
-                obeys_orchestrator: self.config.node.obey_orchestrator || !founders.is_empty(),
-                founders,
-            },
-        ));
+        let updater = |board: &std::sync::Weak<_>| {
+            Updater::new(
+                UpdateFolder::of(self.data_dir),
+                self.identity.clone(),
+                Arc::new(content::ContentNode::new(
+                    swarm.clone(),
+                    hive.clone(),
+                    self.store.clone(),
+                )),
+                Box::new(super::updates::BoardPeers(board.clone())),
+                self.config.passphrase.must_be_typed(self.data_dir),
+            )
+        };
+        let board = Arc::new_cyclic(|board| {
+            announcements::Board::new(
+                swarm.clone(),
+                hive.clone(),
+                mind.clone(),
+                pagi_trust::Credentials::new(me, self.store.clone(), keys),
+                updater(board),
+                self.place.network.clone(),
+                announcements::Authority {
+                    obeys_orchestrator: self.config.node.obey_orchestrator || !founders.is_empty(),
+                    founders,
+                },
+            )
+        });
         mind.believes(Arc::new(reputation::Reputation(Arc::downgrade(&board))));
         subscribe(swarm, &board.topic).await?;
         Ok(board)

@@ -625,7 +625,7 @@ async fn bans_are_kept_over_restarts_and_taken_back() {
         assert!(network["stats"][used].is_u64(), "{used}: {network}");
         for line in [
             format!("\npagi_swarm_limit_{limit} "),
-            format!("\npagi_swarm_{used} "),
+            format!("\npagi_swarm_{used}"),
         ] {
             assert!(metrics.contains(&line), "{line} is not in {metrics}");
         }

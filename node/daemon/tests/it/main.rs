@@ -20,8 +20,10 @@ mod stranger;
 mod terminal;
 mod tool_server;
 mod understanding;
+mod updates;
 mod wait;
 
+mod access;
 mod approvals;
 mod bystander;
 mod catchup;

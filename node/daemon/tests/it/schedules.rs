@@ -61,6 +61,10 @@ async fn orders_for_later_become_schedules_and_statements_do_not() {
         )
         .await;
         assert_eq!(run["status"], status, "{run}");
+        if status == "waiting" {
+            home.json(&["deny", &run["approvals"][0].to_string()]).await;
+            assert_eq!(node.get("/schedules/runs").await[0]["status"], "failed");
+        }
     }
 }
 
@@ -149,4 +153,29 @@ async fn results_of_the_same_moment_all_reach_the_inbox() {
         .tool("didcomm_get_inbox", json!({"did": twin["did"]}))
         .await;
     assert_eq!(inbox["messages"].as_array().unwrap().len(), 5);
+}
+
+#[tokio::test]
+async fn a_run_says_which_node_left() {
+    let (home, other_home) = (Home::new(), Home::new());
+    let node = home.start().await;
+    node.twin().await;
+    let schedule = home
+        .json(&["schedule", "add", "on node_left", "Remind me to look"])
+        .await;
+    let other = other_home.launch().bootstrap(&node).start().await;
+    let (twin, did) = (other.twin().await, other.ready.did.clone());
+    until("the other twin", async || {
+        let log = node
+            .get("/events/log?event_type=twin_online")
+            .await
+            .to_string();
+        log.contains(&twin).then_some(()).ok_or(log)
+    })
+    .await;
+    other.terminate().await;
+    assert_eq!(
+        result(&node, &schedule).await["cause"],
+        format!("node_left {did}")
+    );
 }

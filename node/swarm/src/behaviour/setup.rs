@@ -131,7 +131,7 @@ impl NodeBehaviour {
             limiter,
             own_rate,
             far_peers: false,
-            memory_short: false,
+            memory_short: None,
             nat: Nat::new(reach, announce),
             dialer,
             resolver,

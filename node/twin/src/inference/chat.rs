@@ -17,6 +17,7 @@ use super::{
     server::{Part, Server, complaint, words},
     tool_names::ToolNames,
 };
+use crate::SPAN_TARGET;
 use crate::planner::ToolInfo;
 
 /// Why a model gave no answer.
@@ -144,6 +145,8 @@ impl ChatModel {
     ///
     /// # Errors
     /// [`ModelError`].
+    #[tracing::instrument(target = SPAN_TARGET, level = "trace", name = "chat", skip_all,
+        fields(gen_ai.operation.name = "chat", gen_ai.request.model = self.model))]
     pub async fn turn(
         &self,
         messages: &[Value],

@@ -58,6 +58,17 @@ pub fn judge(goal: &str, condition: Option<&Condition>, calls: &[Call]) -> Judge
     let mut judged = judged.unwrap_or_else(|| describe(goal, calls));
     if judged.contributed.is_empty() {
         judged.reached = false;
+        if let [
+            Call {
+                result: Err(failure),
+                ..
+            },
+        ] = calls
+            && failure.kind == "denied"
+        {
+            judged.output = format!("Not done: {}.", failure.message);
+            return judged;
+        }
         judged.output = if failures.is_empty() {
             "The tools ran, but none returned anything that answers the goal.".to_owned()
         } else {

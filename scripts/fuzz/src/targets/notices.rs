@@ -72,6 +72,9 @@ fn believed(notice: &Notice) {
                 assert_ne!(rotation.old, rotation.new);
             }
         }
+        Notice::Release { release } => {
+            let _ = release.clone().verify();
+        }
         Notice::Order { order } => {
             // Signed by us, it is obeyed as an order of a founder, and as nobody's never.
             let ours = Verified::sign(&identity(1), order.body.clone()).expect("it can be signed");

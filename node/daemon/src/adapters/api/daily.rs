@@ -1,6 +1,6 @@
 //! Looking after the node day by day.
 
-use pagi_api::{ApiError, Thing, daily::*, schedules::Schedules};
+use pagi_api::{ApiError, Thing, daily::*, schedules::Schedules, updates::Updates};
 use pagi_store::Batch;
 
 use super::PagiNode;
@@ -9,6 +9,10 @@ use super::PagiNode;
 impl Daily for PagiNode {
     fn schedules(&self) -> &dyn Schedules {
         &*self.scheduler
+    }
+
+    fn updates(&self) -> &dyn Updates {
+        &*self.board.updater
     }
 
     async fn stop_goals(&self, twin_id: &str) -> Result<(), ApiError> {

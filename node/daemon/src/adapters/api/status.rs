@@ -101,7 +101,7 @@ impl PagiNode {
         );
         put(
             "pagi_event_log_last_seq",
-            "counter",
+            "gauge",
             "Sequence number of the newest event.",
             self.store.last_event_seq()? as f64,
         );

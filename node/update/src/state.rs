@@ -1,0 +1,315 @@
+//! Which release is wanted and which build runs. Pure.
+
+use std::{env::consts, path::PathBuf};
+
+use pagi_api::updates::{RejectedUpdate, UpdatePolicy, UpdateStage, UpdateStatus};
+use pagi_messages::{Did, Release, Signed, Verified};
+use semver::Version;
+use serde::{Deserialize, Serialize};
+
+use crate::UpdateError;
+
+pub(crate) const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
+pub(crate) const MAX_PROGRAM_BYTES: u64 = 1 << 30;
+const MAX_RELEASES: usize = 32;
+const MAX_FIELD_BYTES: usize = 128;
+
+pub(crate) fn own_platform() -> String {
+    format!("{}-{}", consts::ARCH, consts::OS)
+}
+
+fn is_newer(version: &str, than: &str) -> bool {
+    Version::parse(version).ok() > Version::parse(than).ok()
+}
+
+/// The hash becomes a file name, so its form matters.
+fn is_well_formed(release: &Release) -> bool {
+    Version::parse(&release.version).is_ok()
+        && hex::decode(&release.sha256).is_ok_and(|hash| hash.len() == 32)
+        && (1..=MAX_PROGRAM_BYTES).contains(&release.bytes)
+        && [&release.version, &release.platform, &release.cid]
+            .iter()
+            .all(|field| field.len() <= MAX_FIELD_BYTES)
+}
+
+/// What became of a release that a node heard of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Offer {
+    /// It is kept.
+    New,
+    /// It or a newer one is known.
+    Stale,
+    /// Its publisher is not trusted here.
+    Untrusted,
+    /// Its signature or its form is wrong.
+    Invalid,
+}
+
+/// A build that is fetched and not yet known to be healthy.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Pending {
+    pub(crate) release: Release,
+    /// A build that cuts the node off its swarm could never be replaced, so it must find peers again.
+    pub(crate) had_peers: bool,
+    pub(crate) starts: u32,
+}
+
+/// The program that the user starts.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Installed {
+    pub(crate) path: PathBuf,
+    pub(crate) version: String,
+}
+
+/// All that is kept about updates. Older programs read it too, so fields may only be added.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct State {
+    pub(crate) policy: UpdatePolicy,
+    /// The newest for each publisher and platform.
+    pub(crate) releases: Vec<Signed<Release>>,
+    pub(crate) installed: Option<Installed>,
+    pub(crate) current: Option<Release>,
+    pub(crate) previous: Option<Release>,
+    pub(crate) pending: Option<Pending>,
+    rejected: Option<RejectedUpdate>,
+}
+
+impl State {
+    fn trusts(&self, did: &Did) -> bool {
+        self.policy.publisher.as_deref() == Some(did.as_str())
+    }
+
+    fn version(&self) -> &str {
+        match (&self.current, &self.installed) {
+            (Some(release), _) => &release.version,
+            (None, Some(installed)) => &installed.version,
+            (None, None) => OWN_VERSION,
+        }
+    }
+
+    pub(crate) fn set_policy(&mut self, policy: UpdatePolicy, me: &Did) {
+        if policy.publisher != self.policy.publisher {
+            self.releases.retain(|known| known.author == *me);
+            self.rejected = None;
+        }
+        self.policy = policy;
+    }
+
+    pub(crate) fn hear(&mut self, release: Verified<Release>, me: &Did) -> Offer {
+        let release = release.into_signed();
+        if !is_well_formed(&release.body) {
+            return Offer::Invalid;
+        }
+        if !self.trusts(&release.author) && release.author != *me {
+            return Offer::Untrusted;
+        }
+        let has_room = self.releases.len() < MAX_RELEASES;
+        match self.releases.iter_mut().find(|known| {
+            known.author == release.author && known.body.platform == release.body.platform
+        }) {
+            Some(known) if is_newer(&release.body.version, &known.body.version) => *known = release,
+            None if has_room => self.releases.push(release),
+            _ => return Offer::Stale,
+        }
+        Offer::New
+    }
+
+    /// The trusted release for this platform, if it is newer than what runs.
+    pub(crate) fn available(&self) -> Option<&Release> {
+        self.releases
+            .iter()
+            .filter(|known| self.trusts(&known.author))
+            .map(|known| &known.body)
+            .find(|release| {
+                release.platform == own_platform() && is_newer(&release.version, self.version())
+            })
+    }
+
+    /// Whether the available release is to be applied without asking.
+    pub(crate) fn is_due(&self) -> bool {
+        self.policy.auto
+            && self.available().is_some_and(|release| {
+                self.rejected
+                    .as_ref()
+                    .is_none_or(|rejected| is_newer(&release.version, &rejected.version))
+            })
+    }
+
+    /// A program that was installed by hand replaces the updates that are not newer.
+    pub(crate) fn note_installed(&mut self, installed: Installed) {
+        let is_old = |release: &mut Release| !is_newer(&release.version, &installed.version);
+        self.current.take_if(is_old);
+        self.previous.take_if(is_old);
+        self.pending.take_if(|pending| is_old(&mut pending.release));
+        self.installed = Some(installed);
+    }
+
+    pub(crate) fn confirm(&mut self) {
+        if let Some(pending) = self.pending.take() {
+            self.previous = self.current.replace(pending.release);
+            self.rejected = None;
+        }
+    }
+
+    pub(crate) fn reject(&mut self, version: &str, stage: UpdateStage, reason: String) {
+        self.pending = None;
+        self.rejected = Some(RejectedUpdate {
+            version: version.to_owned(),
+            stage,
+            reason,
+        });
+    }
+
+    /// Drops the pending build, or else goes back to the previous one, and from there to the installed program.
+    ///
+    /// # Errors
+    /// [`UpdateError::NothingToUndo`].
+    pub fn roll_back(&mut self) -> Result<(), UpdateError> {
+        let dropped = match self.pending.take() {
+            Some(pending) => pending.release,
+            None => std::mem::replace(&mut self.current, self.previous.take())
+                .ok_or(UpdateError::NothingToUndo)?,
+        };
+        // A newer rejection must stay, or that release would be applied again.
+        if self
+            .rejected
+            .as_ref()
+            .is_none_or(|rejected| !is_newer(&rejected.version, &dropped.version))
+        {
+            self.reject(
+                &dropped.version,
+                UpdateStage::User,
+                "you rolled it back".into(),
+            );
+        }
+        Ok(())
+    }
+
+    /// The state as the user sees it.
+    #[must_use]
+    pub fn status(&self) -> UpdateStatus {
+        UpdateStatus {
+            policy: self.policy.clone(),
+            current: self.version().to_owned(),
+            available: self.available().map(|release| release.version.clone()),
+            pending: self
+                .pending
+                .as_ref()
+                .map(|pending| pending.release.version.clone()),
+            rejected: self.rejected.clone(),
+            forgeries: 0,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use pagi_messages::SigningIdentity;
+
+    use super::*;
+
+    const ME: u8 = 0;
+    const PUBLISHER: u8 = 1;
+    const STRANGER: u8 = 2;
+
+    fn key(who: u8) -> SigningIdentity {
+        SigningIdentity::from_seed(&[who; 32])
+    }
+
+    fn release(version: &str) -> Release {
+        Release {
+            version: version.into(),
+            platform: own_platform(),
+            cid: "cid".into(),
+            sha256: "ab".repeat(32),
+            bytes: 1,
+        }
+    }
+
+    fn hear(state: &mut State, by: u8, release: Release) -> Offer {
+        state.hear(Verified::sign(&key(by), release).unwrap(), key(ME).did())
+    }
+
+    /// A node that trusts the publisher and has applied these versions.
+    fn after(versions: &[&str]) -> State {
+        let mut state = State::default();
+        state.set_policy(
+            UpdatePolicy {
+                publisher: Some(key(PUBLISHER).did().to_string()),
+                auto: true,
+            },
+            key(ME).did(),
+        );
+        for version in versions {
+            hear(&mut state, PUBLISHER, release(version));
+            assert!(state.is_due());
+            state.pending = Some(Pending {
+                release: release(version),
+                had_peers: false,
+                starts: 1,
+            });
+            state.confirm();
+        }
+        state
+    }
+
+    #[test]
+    fn only_a_newer_release_of_the_publisher_for_this_platform_is_available() {
+        for (by, release, offer) in [
+            (STRANGER, release("99.0.0"), Offer::Untrusted),
+            (ME, release("99.0.0"), Offer::New),
+            (PUBLISHER, release("9.0.0"), Offer::Stale),
+            (PUBLISHER, release("10.0.0-rc.1"), Offer::Stale),
+            (PUBLISHER, release("newest"), Offer::Invalid),
+            (
+                PUBLISHER,
+                Release {
+                    platform: "other".into(),
+                    ..release("99.0.0")
+                },
+                Offer::New,
+            ),
+            (
+                PUBLISHER,
+                Release {
+                    sha256: "../keys".into(),
+                    ..release("99.0.0")
+                },
+                Offer::Invalid,
+            ),
+        ] {
+            let mut state = after(&["10.0.0"]);
+            assert_eq!(hear(&mut state, by, release), offer);
+            assert_eq!(state.available(), None);
+        }
+        assert_eq!(
+            hear(&mut State::default(), PUBLISHER, release("9.0.0")),
+            Offer::Untrusted
+        );
+    }
+
+    #[test]
+    fn what_was_rolled_back_does_not_return_by_itself() {
+        let mut state = after(&["9.0.0", "10.0.0"]);
+        for version in ["9.0.0", OWN_VERSION] {
+            state.roll_back().unwrap();
+            assert_eq!((state.version(), state.is_due()), (version, false));
+        }
+        assert!(matches!(state.roll_back(), Err(UpdateError::NothingToUndo)));
+        hear(&mut state, PUBLISHER, release("10.0.1"));
+        assert!(state.is_due());
+    }
+
+    #[test]
+    fn the_newer_of_package_and_update_runs() {
+        for (installed, runs) in [("9.5.0", "10.0.0"), ("11.0.0", "11.0.0")] {
+            let mut state = after(&["9.0.0", "10.0.0"]);
+            state.note_installed(Installed {
+                path: "pagi".into(),
+                version: installed.into(),
+            });
+            assert_eq!((state.version(), &state.previous), (runs, &None));
+        }
+    }
+}
