@@ -332,6 +332,12 @@ const day = {
     await see('h1', 'This phone is not paired');
     await inspect('unpaired');
     assert.equal((await node.pagi('phone', 'list')).url, null);
+    assert.equal(await find('#notice').textContent(), '');
+  },
+  async 'the phone is paired again with a pasted link'() {
+    await type('paste the link', (await node.pagi('phone', 'pair', '--address', '127.0.0.1')).url);
+    await press('Pair');
+    await see('.empty', 'Nothing waits');
     await page.close();
     page = desk;
   },

@@ -124,6 +124,8 @@ pub enum Origin {
     Mcp,
     /// A schedule.
     Schedule,
+    /// Somebody whose token may ask and not approve.
+    Visitor,
 }
 
 /// A standing answer for all calls that match. An unset field matches every call, and `*` in a pattern any text.

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::ApiError;
 
+/// The tool that applies an update.
+pub const APPLY_UPDATE: &str = "apply_update";
+
 /// Whose releases a node takes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -19,7 +22,7 @@ pub struct UpdatePolicy {
 /// `POST /updates/releases`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct NewRelease {
-    /// A semantic version, above the last one for this platform.
+    /// A semantic version; nodes apply it if theirs is lower.
     pub version: String,
     /// The program, which is on this node already.
     pub cid: String,

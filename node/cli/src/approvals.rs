@@ -48,7 +48,7 @@ struct RuleArgs {
     #[arg(long = "arg", value_name = "NAME=PATTERN")]
     arguments: Vec<String>,
     /// Only for goals and calls from there
-    #[arg(long, value_parser = ["user", "peer", "mcp", "schedule"])]
+    #[arg(long, value_parser = ["user", "peer", "mcp", "schedule", "visitor"])]
     origin: Option<String>,
     #[command(flatten)]
     twin: OptionalTwinArg,
@@ -171,6 +171,9 @@ fn wanted(call: &Approval) -> String {
             other => line(&other.to_string()),
         };
         text.push_str(&format!("\n     {}: {value}", line(name)));
+    }
+    if call.origin == Origin::Visitor {
+        text.push_str("\n     a user who may not approve asks for this");
     }
     if call.origin == Origin::Mcp {
         text.push_str("\n     an MCP client asks for this");

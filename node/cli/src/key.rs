@@ -188,6 +188,7 @@ async fn encrypt(args: EncryptArgs, ctx: &Context) -> anyhow::Result<()> {
         passphrase,
     } = args;
     let store = idle(ctx)?;
+    pagi_update::UpdateFolder::of(&ctx.data_dir).remove_trial();
     let (mut keys, old) = passphrase::unlock_keys(&ctx.data_dir, &passphrase.source())?;
     let source = Source {
         file: new_passphrase_file.or(passphrase.passphrase_file),

@@ -53,6 +53,7 @@ pub async fn ui(args: UiArgs, ctx: &Context) -> anyhow::Result<()> {
 
 /// Goes by a private file, since other users of the machine can read a command line.
 fn open(url: &str, ctx: &Context) -> io::Result<()> {
+    std::fs::create_dir_all(&ctx.data_dir)?;
     let (mut file, path) = (
         tempfile::NamedTempFile::new_in(&ctx.data_dir)?,
         ctx.data_dir.join("login.html"),

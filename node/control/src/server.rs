@@ -38,6 +38,9 @@ const MAX_HEADERS: usize = 64;
 const MAX_HEAD_BYTES: usize = 64 * 1024;
 /// Connections of phones served at the same time.
 const PHONE_CONNECTIONS: usize = 64;
+/// One host of the local network must not take all of them.
+const CONNECTIONS_PER_PHONE: usize = 12;
+
 /// How long to wait after a connection could not be accepted, mostly for want of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -189,15 +192,24 @@ struct Acceptor {
 
 impl Acceptor {
     async fn accept_tcp(self, listener: TcpListener) {
+        // Each connection holds the address of its caller.
+        let mut callers: Vec<Arc<SocketAddr>> = Vec::new();
         let mut closing = pin!(self.closing.cancelled());
         loop {
             tokio::select! {
                 () = &mut closing => return,
                 accepted = self.in_a_free_place(async || listener.accept().await) => {
-                    let Some(((stream, _), place)) = accepted else { continue };
+                    let Some(((stream, from), place)) = accepted else { continue };
+                    callers.retain(|caller| Arc::strong_count(caller) > 1);
+                    let open = callers.iter().filter(|caller| caller.ip() == from.ip());
+                    if self.tls.is_some() && open.count() >= CONNECTIONS_PER_PHONE {
+                        continue;
+                    }
+                    let from = Arc::new(from);
+                    callers.push(from.clone());
                     // Small answers should not wait for more to come.
                     let _ = stream.set_nodelay(true);
-                    self.connected(stream, place);
+                    self.connected(stream, (place, from));
                 }
             }
         }
@@ -233,7 +245,7 @@ impl Acceptor {
         }
     }
 
-    fn connected<S>(&self, stream: S, place: tokio::sync::OwnedSemaphorePermit)
+    fn connected<S>(&self, stream: S, place: impl Send + 'static)
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {

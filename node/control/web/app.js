@@ -100,7 +100,7 @@ async function refresh(whole = true) {
     if (link === 'live') notify(stopped && { title: 'This twin is stopped', detail: stopped, next: 'See `pagi resume --help`.' });
   } catch (error) {
     if (error.status === 401) setLink('ended');
-    else notify(error);
+    else if (link !== 'ended') notify(error);
   }
   reading = false;
   if (again) {
@@ -111,8 +111,9 @@ async function refresh(whole = true) {
 
 // A page on the home screen has no address bar, and may not share the browser's login.
 function pairingForm() {
-  const address = input({ required: true, type: 'url' });
-  return form('.stack', () => { location.hash = new URL(address.value).hash; }, field('Or paste the link', address), submit('Pair'));
+  const address = input({ required: true, type: 'url', pattern: 'https://.+/#login=.+' });
+  // The whole link counts, since the port may be a new one.
+  return form('.stack', () => location.assign(address.value), field('Or paste the link', address), submit('Pair'));
 }
 
 function setLink(now) {

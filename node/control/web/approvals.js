@@ -4,7 +4,7 @@ import {
   ask, badge, button, details, empty, exact, facts, field, form, h, input, list, meta, row, say, section, select, set, submit, time,
 } from './dom.js';
 
-const ORIGINS = { user: 'A user of this node', peer: 'Another node', mcp: 'An MCP client, or a user who may not approve', schedule: 'A schedule' };
+const ORIGINS = { user: 'A user of this node', peer: 'Another node', mcp: 'An MCP client', visitor: 'A user who may not approve', schedule: 'A schedule' };
 
 /** Oldest first: a new one must not take the place of the one being read. */
 export const waitingCalls = () => state.approvals.calls.filter(call => call.state === 'waiting').reverse();

@@ -46,8 +46,11 @@ pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
     let start = Instant::now();
     let traces = crate::telemetry::start(ctx.verbose);
     make_data_dir(&ctx.data_dir)?;
-    process::choose_build(&args, ctx).await?;
+    let chosen = process::choose_build(&args, ctx).await;
     let _watchdog = process::feed_watchdog();
+    if let Err(error) = chosen {
+        return not_started(error, &ctx.data_dir).await;
+    }
     if let Some(link) = &args.join
         && Launch::of_this_process() == Launch::First
     {

@@ -57,7 +57,11 @@ impl Files {
             .connect_timeout(PATIENCE)
             .read_timeout(PATIENCE)
             .build()
-            .map_err(ModelFault::engine)?;
+            .map_err(|error| {
+                ModelFault::engine(format!(
+                    "https cannot be used ({error}); install the package ca-certificates"
+                ))
+            })?;
         let source = format!("{}/{}", hub(), model.repository);
         let mut before = 0;
         for file in model.files {

@@ -32,6 +32,8 @@ pub async fn servers_here() -> Vec<Server> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let client = reqwest::Client::builder()
         .no_proxy()
+        // Plain http, which must work on a system without TLS roots.
+        .tls_certs_only([])
         .timeout(PATIENCE)
         .build();
     let Ok(client) = client else {

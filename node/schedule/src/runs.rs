@@ -103,6 +103,12 @@ impl Scheduler {
                 )?;
                 let first = found.first().filter(|one| one.seq <= entry.seen);
                 entry.cause = first
+                    .filter(|one| {
+                        one.event
+                            .twin_id
+                            .as_ref()
+                            .is_none_or(|id| *id == entry.spec.twin_id)
+                    })
                     .and_then(|one| one.event.subject.as_ref())
                     .map(|subject| format!("{kind} {subject:.200}"));
                 Ok(first.map(|_| now))

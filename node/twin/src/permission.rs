@@ -203,13 +203,24 @@ impl Mind {
             // One order is one call, and none while nobody watches.
             wanted.is_ordered &= trace.origin == Origin::User && !trace.has_called(tool);
         }
+        // A visitor's words are outside text, so that neither the mode `auto` nor "remember" acts on them.
+        wanted.after_outside_text |= trace.origin == Origin::Visitor;
         self.enforce(call, permission(self.inner.config.permission, rule, wanted))
             .await
     }
 
+    /// A name that a model made up could hold the user's words, so only real ones are traced.
+    fn span_name(&self, tool: &str, parameters: &Value) -> String {
+        let facts = self.inner.tools.facts(tool, parameters);
+        format!(
+            "execute_tool {}",
+            facts.as_ref().map_or("unknown", |facts| &facts.tool)
+        )
+    }
+
     /// Judges, calls and audits one tool call.
     #[tracing::instrument(target = SPAN_TARGET, level = "trace", name = "execute_tool", skip_all,
-        fields(otel.name = format!("execute_tool {tool:.64}"), gen_ai.operation.name = "execute_tool", otel.status_code))]
+        fields(otel.name = self.span_name(tool, &parameters), gen_ai.operation.name = "execute_tool", otel.status_code))]
     pub(crate) async fn call_tool(
         &self,
         trace: &mut Trace,

@@ -111,7 +111,7 @@ impl Trace {
         let batch = match &guest {
             None => {
                 let batch = about(event_now(kind, "executive", json!({"goal": shown})));
-                if unkept || origin == Origin::Schedule {
+                if unkept || matches!(origin, Origin::Schedule | Origin::Visitor) {
                     batch
                 } else {
                     remember_goal(batch, &twin.twin_id, &goal)
@@ -158,7 +158,7 @@ impl Trace {
     pub(crate) fn may_call(&self, tool: &str) -> bool {
         let guest = self.guest.as_ref();
         guest.is_none_or(|guest| guest.tools.contains(tool))
-            && (tool != SCHEDULE_GOAL || self.leaves_marks())
+            && (tool != SCHEDULE_GOAL || self.leaves_marks() || self.origin == Origin::Visitor)
     }
 
     /// Whether it may leave memories, a mood, lessons and schedules behind.

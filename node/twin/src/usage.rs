@@ -49,7 +49,7 @@ impl Mind {
                 client.closed().await;
                 return Cutoff::ByUser;
             }
-            if origin != Origin::User {
+            if !matches!(origin, Origin::User | Origin::Visitor) {
                 return pending().await;
             }
             while stops.recv().await.as_ref() != Ok(&twin_id) {}

@@ -14,6 +14,7 @@ use pagi_messages::Release;
 use crate::{State, UpdateError};
 
 const STATE: &str = "state.json";
+pub(crate) const TRIAL: &str = "trial";
 const BUILDS: &str = "builds";
 
 /// The updates of one data directory.
@@ -91,6 +92,11 @@ impl UpdateFolder {
         named_in
             .filter_map(Path::parent)
             .try_for_each(|folder| File::open(folder)?.sync_all())
+    }
+
+    /// Removes the copy of the data that a crash during a trial leaves. It holds the keys as they were then.
+    pub fn remove_trial(&self) {
+        let _ = fs::remove_dir_all(self.path(TRIAL));
     }
 
     /// Removes the builds that `state` does not name.

@@ -18,6 +18,7 @@ use tokio::{
 
 use crate::{
     UpdateError, UpdateFolder,
+    folder::TRIAL,
     state::{Installed, OWN_VERSION, Pending},
     trial::{self, Failure},
 };
@@ -161,6 +162,7 @@ impl<'a> Launcher<'a> {
             state.clone()
         })?;
         self.folder.prune(&state);
+        self.folder.remove_trial();
         let current = state.current.map(|release| self.folder.program(&release));
         let current = current
             .or(state.installed.map(|installed| installed.path))
@@ -170,8 +172,11 @@ impl<'a> Launcher<'a> {
             let version = &pending.release.version;
             tracing::warn!("switching to version {version}");
             let Err(Failure(stage, reason)) = self.switch(&pending, &current, probe).await else {
-                self.folder.change(|state| state.confirm())?;
-                return Ok(Next::Wait);
+                if self.folder.change(|state| state.confirm())? {
+                    return Ok(Next::Wait);
+                }
+                self.stop().await;
+                return Ok(Next::Exec(current));
             };
             self.stop().await;
             tracing::error!("version {version} is rolled back: {reason}");
@@ -204,11 +209,14 @@ impl<'a> Launcher<'a> {
         let new = self.folder.program(&pending.release);
         trial::run(
             self.data_dir,
-            &self.folder.path("trial"),
+            &self.folder.path(TRIAL),
             [&new, old],
             self.passphrase_file,
         )
         .await?;
+        if !self.has_pending() {
+            return Err(Failure(UpdateStage::User, "you said so".into()));
+        }
         let spawned = Command::new(new)
             .args(std::env::args_os().skip(1))
             .env(LAUNCH_VARIABLE, Launch::Supervised.name())

@@ -108,7 +108,7 @@ impl State {
         match self.releases.iter_mut().find(|known| {
             known.author == release.author && known.body.platform == release.body.platform
         }) {
-            Some(known) if is_newer(&release.body.version, &known.body.version) => *known = release,
+            Some(known) if release.body.serial > known.body.serial => *known = release,
             None if has_room => self.releases.push(release),
             _ => return Offer::Stale,
         }
@@ -145,11 +145,14 @@ impl State {
         self.installed = Some(installed);
     }
 
-    pub(crate) fn confirm(&mut self) {
-        if let Some(pending) = self.pending.take() {
-            self.previous = self.current.replace(pending.release);
-            self.rejected = None;
-        }
+    /// Makes the pending build the current one; `false` if it was rolled back meanwhile.
+    pub(crate) fn confirm(&mut self) -> bool {
+        let Some(pending) = self.pending.take() else {
+            return false;
+        };
+        self.previous = self.current.replace(pending.release);
+        self.rejected = None;
+        true
     }
 
     pub(crate) fn reject(&mut self, version: &str, stage: UpdateStage, reason: String) {
@@ -219,6 +222,7 @@ mod tests {
 
     fn release(version: &str) -> Release {
         Release {
+            serial: Version::parse(version).map_or(0, |version| version.major * 10 + version.patch),
             version: version.into(),
             platform: own_platform(),
             cid: "cid".into(),
@@ -258,6 +262,14 @@ mod tests {
     fn only_a_newer_release_of_the_publisher_for_this_platform_is_available() {
         for (by, release, offer) in [
             (STRANGER, release("99.0.0"), Offer::Untrusted),
+            (
+                PUBLISHER,
+                Release {
+                    serial: 999,
+                    ..release("9.0.0")
+                },
+                Offer::New,
+            ),
             (ME, release("99.0.0"), Offer::New),
             (PUBLISHER, release("9.0.0"), Offer::Stale),
             (PUBLISHER, release("10.0.0-rc.1"), Offer::Stale),

@@ -29,8 +29,6 @@ pub(crate) async fn run(
     [new, old]: [&Path; 2],
     passphrase_file: Option<&Path>,
 ) -> Result<(), Failure> {
-    // A crash may have left one.
-    drop(Scratch(copy));
     let _scratch = Scratch(copy);
     copy_folder(data_dir, copy, &NOT_COPIED).map_err(|error| {
         Failure(

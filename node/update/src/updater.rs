@@ -224,7 +224,15 @@ impl Updates for Updater {
         let (bytes, sha256) = self
             .copy(&new.cid, MAX_PROGRAM_BYTES, tokio::io::sink())
             .await?;
+        let own = self
+            .releases()
+            .into_iter()
+            .filter(|known| known.author == *self.identity.did());
+        let serial = own
+            .map(|known| known.body.serial.saturating_add(1))
+            .fold(pagi_api::now_ms(), u64::max);
         let release = Release {
+            serial,
             version: new.version.clone(),
             platform: new.platform.get_or_insert_with(own_platform).clone(),
             cid: new.cid.clone(),
@@ -237,10 +245,9 @@ impl Updates for Updater {
         match self.hear(release.clone())? {
             Offer::New => self.peers.announce(release).await,
             Offer::Stale => {
-                return Err(ApiError::invalid(format!(
-                    "{} or a later version is published already; choose a higher one",
-                    new.version
-                )));
+                return Err(ApiError::invalid(
+                    "there are releases for too many platforms already",
+                ));
             }
             Offer::Invalid | Offer::Untrusted => {
                 return Err(ApiError::invalid(

@@ -7,6 +7,8 @@ use crate::Domain;
 /// What a publisher signs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Release {
+    /// Grows with each release of a publisher, so that a later one can replace a mistake.
+    pub serial: u64,
     /// By Semantic Versioning 2.0.0.
     pub version: String,
     /// Processor and system as Rust names them, such as `x86_64-linux`.

@@ -73,9 +73,15 @@ async fn answer(
         caller.require(Right::Admin, "making a rule")?;
     }
     let mut number = id.parse().ok();
-    if caller.twin().is_some() {
+    if !caller.may(Right::Admin) {
         let calls = visible(&api, &caller).await?.calls;
-        number = number.filter(|id| calls.iter().any(|call| call.id == *id));
+        match calls.iter().find(|call| Some(call.id) == number) {
+            Some(call) if call.tool == pagi_api::updates::APPLY_UPDATE => {
+                caller.require(Right::Admin, "updating the node")?
+            }
+            None if caller.twin().is_some() => number = None,
+            _ => {}
+        }
     }
     let number = number.ok_or(ApiError::NotFound {
         what: Thing::Approval,

@@ -113,10 +113,10 @@ async fn interact(
     headers: HeaderMap,
     JsonObject(mut request): JsonObject<GoalRequest>,
 ) -> Result<Response, Failure> {
-    // The user's words count as permission for a call, and those of an MCP client do not. Rules go by the
+    // The user's words count as permission for a call, and those of a visitor do not. Rules go by the
     // origin too, so only an admin chooses it.
     if !caller.may(Right::Approve) {
-        (request.origin, request.attended) = (Origin::Mcp, false);
+        (request.origin, request.attended) = (Origin::Visitor, false);
     } else if !caller.may(Right::Admin) {
         request.origin = Origin::User;
     }

@@ -14,7 +14,7 @@ use super::{
 };
 
 pub(super) const CHECK: &str = "check_update";
-pub(super) const APPLY: &str = "apply_update";
+pub(super) const APPLY: &str = pagi_api::updates::APPLY_UPDATE;
 const PEERS_ASKED: usize = 8;
 
 pub(super) struct BoardPeers(pub(super) Weak<Board>);

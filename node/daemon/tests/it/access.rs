@@ -125,3 +125,22 @@ async fn asking_is_not_approving_and_tokens_outlast_a_crash() {
     assert_eq!(node.get("/schedules").await[0]["twin_id"], twin);
     assert_eq!(approver.get("/approvals").await.ok()["calls"], json!([]));
 }
+
+#[tokio::test]
+async fn a_visitor_changes_nothing_even_in_the_mode_auto() {
+    let home = Home::new();
+    home.configure("[tools]\nmode = \"auto\"\n");
+    let node = home.start().await;
+    let twin = node.twin().await;
+    let visitor = user(&node, &create(&home, &["child", "--rights=ask"]).await);
+    for goal in [REMIND, "Remember that bedtime is at midnight"] {
+        let done = visitor
+            .post(&format!("/interact/{twin}"), &json!({"goal": goal}))
+            .await
+            .ok();
+        assert_eq!(done["approvals"][0]["origin"], "visitor", "{done}");
+    }
+    for path in ["/schedules", "/artifacts", &format!("/memory/{twin}")] {
+        assert_eq!(node.get(path).await, json!([]), "{path}");
+    }
+}

@@ -89,3 +89,24 @@ async fn a_bad_build_is_caught_at_each_stage_and_the_data_stays() {
         assert!(!home.data().join("updates/trial").exists());
     }
 }
+
+#[tokio::test]
+async fn a_rollback_during_the_trial_keeps_the_build_from_starting() {
+    let home = Home::new();
+    let node = home.start().await;
+    home.json(&["update", "trust", &node.ready.did]).await;
+    let (data, started) = (home.data(), home.root().join("started"));
+    publish(&home, "9.0.0", &format!("[ $1 = update ] && exec {PAGI:?} update rollback --data-dir {data:?}; touch {started:?}")).await;
+    assert_eq!(home.pagi(&["update", "apply"]).await.code, Some(1));
+    assert_eq!(
+        home.json(&["update", "check"]).await["rejected"]["stage"],
+        "user"
+    );
+    assert!(!started.exists());
+
+    // The copy that a crash leaves holds the keys.
+    node.kill().await;
+    std::fs::create_dir(data.join("updates/trial")).unwrap();
+    let _node = home.start().await;
+    assert!(!data.join("updates/trial").exists());
+}

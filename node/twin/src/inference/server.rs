@@ -116,15 +116,22 @@ impl Server {
             bearer.set_sensitive(true);
             headers.insert(AUTHORIZATION, bearer);
         }
-        let mut builder = reqwest::Client::builder()
-            .connect_timeout(Duration::from_secs(5))
-            .redirect(reqwest::redirect::Policy::none())
-            .default_headers(headers);
-        if is_here(&base) {
+        let builder = || {
+            let builder = reqwest::Client::builder()
+                .connect_timeout(Duration::from_secs(5))
+                .redirect(reqwest::redirect::Policy::none())
+                .default_headers(headers.clone());
             // The proxy of the environment leads away from this machine.
-            builder = builder.no_proxy();
-        }
-        let http = builder.build();
+            if is_here(&base) {
+                builder.no_proxy()
+            } else {
+                builder
+            }
+        };
+        // Without TLS roots on the system http still works.
+        let http = builder()
+            .build()
+            .or_else(|_| builder().tls_certs_only([]).build());
         Ok(Self {
             http: http.map_err(|error| ModelError::Config(error.to_string()))?,
             base,
