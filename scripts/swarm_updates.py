@@ -59,7 +59,7 @@ def all_run(nodes, build):
 
 def write_notes(nodes, acknowledged, stop):
     for number, node in enumerate(itertools.cycle(nodes)):
-        if stop.wait(0.2):
+        if stop.wait(2 / len(nodes)):
             return
         try:
             node.post(f"/memory/{node.twin_id}", {"role": "user", "content": f"note {number}"})
@@ -74,7 +74,7 @@ def forge(swarm):
     pagi(forger, "update", "off")
     state = json.loads((others[0].folder / "updates/state.json").read_text())
     state["policy"] = {}
-    state["releases"][0]["body"]["version"] = "99.0.0"
+    state["releases"][0]["body"].update(version="99.0.0", serial=2**60)
     forger.kill()
     (forger.folder / "updates/state.json").write_text(json.dumps(state))
     swarm.restart([forger])

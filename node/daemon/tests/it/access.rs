@@ -4,6 +4,7 @@ use serde_json::json;
 
 use crate::{
     http::Http,
+    model_server::{ModelServer, Reply, call, text, tool_result},
     node::{Home, Node},
 };
 
@@ -142,5 +143,29 @@ async fn a_visitor_changes_nothing_even_in_the_mode_auto() {
     }
     for path in ["/schedules", "/artifacts", &format!("/memory/{twin}")] {
         assert_eq!(node.get(path).await, json!([]), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn only_an_admin_approves_an_update_whatever_the_mode() {
+    let model = ModelServer::start(|request| {
+        Reply::Stream(match tool_result(request) {
+            None => call("a", "apply_update", "{}"),
+            Some(_) => text("It waits."),
+        })
+    })
+    .await;
+    let home = Home::new();
+    home.configure("[tools]\nmode = \"auto\"\n");
+    let node = crate::approvals::node(&home, &model).await;
+    node.ask(&node.twin().await, "Apply the update").await;
+    let approver = user(&node, &create(&home, &["parent", "--rights=approve"]).await);
+    for (who, status) in [(&approver, 403), (&node.http, 200)] {
+        assert_eq!(
+            who.post("/approvals/1", &json!({"decision": "once"}))
+                .await
+                .status,
+            status
+        );
     }
 }

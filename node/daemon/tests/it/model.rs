@@ -544,3 +544,23 @@ async fn a_model_is_told_what_was_said_and_what_it_is_whatever_the_goal() {
     }
     assert!(!system(2).contains("The meeting"), "the goal is sent once");
 }
+
+#[tokio::test]
+async fn a_local_model_needs_no_tls_roots() {
+    let model = ModelServer::start(|_| Reply::Stream(text("Hello."))).await;
+    let home = Home::new();
+    let empty = tempfile::tempdir().unwrap();
+    let launch = home
+        .launch()
+        .env("SSL_CERT_FILE", "/dev/null")
+        .env("SSL_CERT_DIR", empty.path().to_str().unwrap());
+    let node = launch
+        .env("PAGI_LLM_URL", &model.url)
+        .env("PAGI_LLM_MODEL", "tester")
+        .start()
+        .await;
+    assert_eq!(
+        node.ask(&node.twin().await, "Greet me").await["output"],
+        "Hello."
+    );
+}
