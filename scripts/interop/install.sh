@@ -184,7 +184,12 @@ resolves() {
 # The service
 
 property() { as_user "systemctl --user show pagi --value -p $1"; }
-runs_anew() { [[ $(property SubState) = running && $(property MainPID) != "$1" ]]; }
+runs_anew() {
+    # The process is read first: the old one may end between the two readings.
+    local pid
+    pid=$(property MainPID)
+    [ "$pid" != 0 ] && [ "$pid" != "$1" ] && [ "$(property SubState)" = running ]
+}
 remembers() { as_user 'pagi memory search backup' | grep Mondays; }
 
 installs_service() {
@@ -223,6 +228,17 @@ survives() {
     remembers
     answers
     echo "back after $((SECONDS - start)) s, memory kept"
+}
+
+survives_update() {
+    local pid
+    pid=$(property MainPID)
+    as_user 'did=$(pagi update publish .local/bin/pagi 99.0.0 | grep -o "did:key:.*")
+        pagi update trust "$did"; pagi update apply' >/dev/null
+    eventually 90 fed_since "$(property WatchdogTimestampMonotonic)"
+    remembers
+    [ "$(property MainPID)" = "$pid" ]
+    echo "the new build feeds the watchdog"
 }
 
 removes_service() {
@@ -273,6 +289,7 @@ check "service: install" installs_service
 check "script: installs over a running node" as_user 'sh /srv/release/install.sh >/dev/null'
 check "service: daemon-reexec" survives_reexec
 check "service: restart of the user manager" survives 'systemctl restart user@1000'
+check "service: an update" survives_update
 check "service: kill -9" survives 'kill -KILL $pid'
 check "service: SIGSTOP" survives 'kill -STOP $pid'
 check "service: the watchdog acted just that once" \
