@@ -132,7 +132,8 @@ async fn a_visitor_changes_nothing_even_in_the_mode_auto() {
     let home = Home::new();
     home.configure("[tools]\nmode = \"auto\"\n");
     let node = home.start().await;
-    let twin = node.twin().await;
+    let twin = node.post("/twins", json!({})).await;
+    let twin = twin["twin_id"].as_str().unwrap();
     let visitor = user(&node, &create(&home, &["child", "--rights=ask"]).await);
     for goal in [REMIND, "Remember that bedtime is at midnight"] {
         let done = visitor
