@@ -261,7 +261,8 @@ impl Host for McpServers {
     }
 
     fn http(&self, url: &str) -> Result<reqwest::Client, ToolError> {
-        self.host.web().client_for(url)
+        // In a shared pool, connections would outlive a server that was removed.
+        self.host.web().own_client_for(url)
     }
 
     async fn ask(&self, server: &str, question: Question) -> Option<Value> {

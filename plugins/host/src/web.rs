@@ -4,7 +4,7 @@ use pagi_policy::{Egress, check_url};
 use reqwest::{Client, header};
 use url::Url;
 
-use crate::{HostConfig, ToolError, error::excerpt, http};
+use crate::{AddressCheck, HostConfig, ToolError, config::HttpLimits, error::excerpt, http};
 
 const MAX_REDIRECTS: usize = 5;
 const MAX_PAGE_BYTES: usize = 2 << 20;
@@ -14,6 +14,8 @@ const MAX_PAGE_BYTES: usize = 2 << 20;
 pub struct Web {
     pub(crate) client: Client,
     egress: Egress,
+    limits: HttpLimits,
+    address_check: Option<AddressCheck>,
 }
 
 /// What an address answered.
@@ -32,6 +34,8 @@ impl Web {
         Ok(Self {
             client: http::client(&config.http, config.address_check.as_ref())?,
             egress: config.egress.clone(),
+            limits: config.http.clone(),
+            address_check: config.address_check.clone(),
         })
     }
 
@@ -42,6 +46,15 @@ impl Web {
     pub fn client_for(&self, url: &str) -> Result<Client, ToolError> {
         check_url(url, &self.egress).map_err(|refusal| ToolError::denied(refusal.to_string()))?;
         Ok(self.client.clone())
+    }
+
+    /// Like [`Web::client_for`], with a connection pool of its own that closes when the client is dropped.
+    ///
+    /// # Errors
+    /// Those of [`Web::client_for`].
+    pub fn own_client_for(&self, url: &str) -> Result<Client, ToolError> {
+        self.client_for(url)?;
+        http::client(&self.limits, self.address_check.as_ref())
     }
 
     /// Gets a page. Every redirect is checked like the first address, also against `hosts` if given.

@@ -91,3 +91,29 @@ async fn a_server_that_ends_early_is_quoted() {
         .await;
     assert!(missing.complaint(1).contains("/no/such/program"));
 }
+
+#[tokio::test]
+async fn no_connection_outlives_its_server() {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    let home = Home::new();
+    let _node = home.start().await;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/mcp", listener.local_addr().unwrap());
+    let server = tokio::spawn(async move {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        drop(listener);
+        while stream.read(&mut [0; 8192]).await.is_ok_and(|read| read > 0) {
+            let _ = stream
+                .write_all(b"HTTP/1.1 500 No\r\ncontent-length: 0\r\n\r\n")
+                .await;
+        }
+    });
+    home.pagi(&["mcp", "add", "remote", &url]).await;
+    home.pagi(&["mcp", "remove", "remote"]).await;
+    // A pool keeps an idle connection for 90 s.
+    tokio::time::timeout(std::time::Duration::from_secs(60), server)
+        .await
+        .expect("the connection is closed")
+        .unwrap();
+}
