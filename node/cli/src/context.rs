@@ -66,9 +66,14 @@ impl Context {
     /// [`CliError`] when TCP is asked for and there is no token.
     pub fn client(&self) -> Result<Client, CliError> {
         match &self.control {
-            None => Ok(Client::unix(self.data_dir.join("control.sock"))),
+            None => Ok(self.local_client()),
             Some(address) => Client::tcp(address, &self.token()?),
         }
+    }
+
+    /// A client on the unix socket in the data directory, even with `--control`.
+    pub fn local_client(&self) -> Client {
+        Client::unix(self.data_dir.join("control.sock"))
     }
 
     /// The control token: the one given, or the one in the data directory.

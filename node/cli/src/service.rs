@@ -195,11 +195,7 @@ fn define(ctx: &Context, passphrase: PassphraseArg) -> anyhow::Result<Definition
 /// Runs a `pagi service` command.
 pub async fn service(command: ServiceCommand, ctx: &Context) -> anyhow::Result<()> {
     let (manager, file) = (Manager::HERE, Manager::HERE.file()?);
-    let local = Context {
-        control: None,
-        ..ctx.clone()
-    }
-    .client()?;
+    let local = ctx.local_client();
     match command {
         ServiceCommand::Install {
             print,

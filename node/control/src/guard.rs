@@ -43,10 +43,10 @@ pub struct Guard {
     open: BTreeMap<&'static str, Arc<Semaphore>>,
 }
 
-/// Whom a listener lets in.
+/// The credentials that a listener accepts.
 #[derive(Clone, Debug)]
 enum Admits {
-    /// Whoever can connect is the owner.
+    /// None: every caller counts as the owner.
     Owner,
     /// The owner's token, named tokens and logins.
     Tokens(Token),

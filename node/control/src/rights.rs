@@ -25,7 +25,7 @@ pub(crate) const ASK: &[Right] = &[Right::Ask];
 pub(crate) const APPROVE: &[Right] = &[Right::Approve];
 /// For doing directly what would wait for approval if a goal did it.
 pub(crate) const ACT: &[Right] = &[Right::Ask, Right::Approve];
-/// The name of whoever has the socket or the node's own token.
+/// The name of a caller that uses the socket or the node's own token.
 pub(crate) const OWNER: &str = "owner";
 
 /// What a caller has shown.

@@ -1,4 +1,4 @@
-//! Logins to the web interface: a code that works once buys a token with the rights of whoever made the code.
+//! Logins to the web interface: a one-time code is exchanged for a token with its maker's rights.
 //! It lasts until logout, until its maker is revoked, or until the node stops.
 //!
 //! The token is no cookie, because a browser sends those to every port of a host.

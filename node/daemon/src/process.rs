@@ -28,11 +28,7 @@ pub async fn choose_build(args: &RunArgs, ctx: &Context) -> Result<(), CliError>
             rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
         return Ok(());
     }
-    let local = Context {
-        control: None,
-        ..ctx.clone()
-    }
-    .client()?;
+    let local = ctx.local_client();
     let probe = async || match local.get::<NodeInfo>("/status").await {
         Ok(info) if info.peers > 0 => Health::Connected,
         Ok(_) => Health::Alone,
@@ -75,7 +71,7 @@ pub async fn choose_build(args: &RunArgs, ctx: &Context) -> Result<(), CliError>
     exit(0)
 }
 
-/// Starts the node anew with the same arguments; returns only if that fails.
+/// Restarts the node with the same arguments; returns only if that fails.
 pub fn restart() -> CliError {
     if Launch::of_this_process() == Launch::Supervised {
         exit(RESTART_CODE);

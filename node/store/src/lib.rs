@@ -21,9 +21,9 @@
 
 mod apply;
 pub mod batch;
-pub mod deferred;
+mod deferred;
 mod documents;
-mod error;
+pub mod error;
 mod events;
 mod file;
 pub mod messages;

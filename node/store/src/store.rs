@@ -116,7 +116,6 @@ impl Store {
             queue: Some(queue),
             live: weak,
             writer: Some(writer),
-
             outsiders: Mutex::new(Outsiders::new(Instant::now())),
         };
         Ok(Self {

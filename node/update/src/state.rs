@@ -32,7 +32,7 @@ fn is_well_formed(release: &Release) -> bool {
             .all(|field| field.len() <= MAX_FIELD_BYTES)
 }
 
-/// What became of a release that a node heard of.
+/// The result of checking an announced release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Offer {
     /// It is kept.

@@ -78,7 +78,7 @@ impl Updater {
         }
     }
 
-    /// Takes in a release, whoever brings it.
+    /// Verifies a release from any peer, and stores it if it is trusted and new.
     ///
     /// # Errors
     /// Those of [`UpdateFolder::change`].

@@ -260,6 +260,10 @@ impl Host for McpServers {
         self.data_dir.clone()
     }
 
+    fn check_url(&self, url: &str) -> Result<(), ToolError> {
+        self.host.web().client_for(url).map(drop)
+    }
+
     fn http(&self, url: &str) -> Result<reqwest::Client, ToolError> {
         // In a shared pool, connections would outlive a server that was removed.
         self.host.web().own_client_for(url)

@@ -101,7 +101,7 @@ struct Guarded<C>(Arc<dyn Host>, C);
 impl<C: OAuthHttpClient> OAuthHttpClient for Guarded<C> {
     fn execute(&self, request: OAuthHttpRequest) -> OAuthHttpClientFuture<'_> {
         Box::pin(async move {
-            self.0.http(&request.request.uri().to_string())?;
+            self.0.check_url(&request.request.uri().to_string())?;
             self.1.execute(request).await
         })
     }

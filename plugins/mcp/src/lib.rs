@@ -30,6 +30,11 @@ pub trait Host: Send + Sync {
     /// # Errors
     /// [`ToolError::Denied`] if the egress rules forbid the address.
     fn http(&self, url: &str) -> Result<reqwest::Client, ToolError>;
+    /// Checks `url` against the egress rules without building a client.
+    ///
+    /// # Errors
+    /// [`ToolError::Denied`].
+    fn check_url(&self, url: &str) -> Result<(), ToolError>;
     /// Asks the user; `None` if they decline or do not answer.
     async fn ask(&self, server: &str, question: Question) -> Option<Value>;
     /// Stores a file and returns its CID.
