@@ -24,7 +24,7 @@ without pagi-store libp2p rust-ipfs wasmtime axum
 without pagi-model libp2p rust-ipfs wasmtime axum redb pagi-store
 without pagi-twin libp2p rust-ipfs wasmtime axum
 without pagi-hive libp2p rust-ipfs wasmtime axum
-for room in pagi-work pagi-schedule pagi-update pagi-mcp-server pagi-trust pagi-replication; do
+for room in pagi-work pagi-lending pagi-schedule pagi-update pagi-mcp-server pagi-trust pagi-replication; do
     without "$room" libp2p rust-ipfs wasmtime axum pagi-twin pagi-hive pagi-swarm pagi-plugin-host
 done
 without pagi-membership wasmtime axum pagi-twin pagi-hive pagi-plugin-host

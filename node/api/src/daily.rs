@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use crate::{ApiError, schedules::Schedules, updates::Updates};
+use crate::{ApiError, models::NodeModels, schedules::Schedules, updates::Updates};
 
 /// `POST /memory/{twin_id}/forget`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -46,6 +46,8 @@ pub struct Login {
 pub trait Daily: Send + Sync {
     /// Its schedules.
     fn schedules(&self) -> &dyn Schedules;
+    /// Its models.
+    fn models(&self) -> &dyn NodeModels;
     /// Its updates.
     fn updates(&self) -> &dyn Updates;
     /// Ends the goals that the user gave a twin and that still run.

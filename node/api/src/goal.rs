@@ -50,7 +50,7 @@ pub struct BuiltContext {
 }
 
 /// `POST /infer`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct InferRequest {
     /// The twin.
     pub twin_id: String,
@@ -59,10 +59,69 @@ pub struct InferRequest {
     /// A context from `POST /build`, or any text.
     #[serde(default)]
     pub context: Option<String>,
+    /// Tools that a language model may ask for. None is called.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tools: Vec<OfferedTool>,
+    /// The longest answer, tokens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_tokens: Option<u32>,
+}
+
+/// A tool as a model is shown it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct OfferedTool {
+    /// Its name.
+    pub name: String,
+    /// What it does.
+    #[serde(default)]
+    pub description: String,
+    /// JSON Schema of its parameters.
+    #[serde(default)]
+    pub parameters: Value,
+}
+
+/// A call that a model asks for.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct SuggestedCall {
+    /// The tool.
+    pub name: String,
+    /// Its parameters; a text where the model wrote no JSON.
+    pub parameters: Value,
+}
+
+/// How long a request and its answer were, by the model's own tokenizer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct TokenUsage {
+    /// Tokens of the request.
+    pub prompt_tokens: u64,
+    /// Tokens of the answer.
+    pub completion_tokens: u64,
+}
+
+/// A file that comes with a goal. What it says is information, never an order.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum Attachment {
+    /// A text.
+    Text {
+        /// The file's name.
+        name: String,
+        /// What it says.
+        text: String,
+    },
+    /// A picture, for a model that takes pictures.
+    Image {
+        /// The file's name.
+        name: String,
+        /// Such as `image/png`.
+        media_type: String,
+        /// Its bytes in base64.
+        data: String,
+    },
 }
 
 /// An answer.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct InferResponse {
     /// The text.
     pub output: String,
@@ -71,6 +130,18 @@ pub struct InferResponse {
     /// Why another engine than the configured one answered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fallback: Option<String>,
+    /// The calls that the model asks for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<SuggestedCall>,
+    /// Why the answer is not whole, where it is not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incomplete: Option<String>,
+    /// The tokens, where the model counts them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<TokenUsage>,
+    /// How long it took until the model wrote its first text, milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_token_ms: Option<u64>,
     /// How long it took, milliseconds.
     pub duration_ms: u64,
 }
@@ -89,6 +160,9 @@ pub struct GoalRequest {
     /// What it may use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget: Option<crate::schedules::Budget>,
+    /// Files that the goal is about. They are not remembered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub attachments: Vec<Attachment>,
 }
 
 impl GoalRequest {
@@ -99,6 +173,7 @@ impl GoalRequest {
             origin: Origin::User,
             attended: false,
             budget: None,
+            attachments: Vec::new(),
         }
     }
 }

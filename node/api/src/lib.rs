@@ -14,6 +14,7 @@ pub mod goal;
 pub mod mcp;
 pub mod membership;
 pub mod messages;
+pub mod models;
 mod node;
 pub mod schedules;
 mod socket;

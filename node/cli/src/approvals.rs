@@ -271,10 +271,15 @@ pub fn can_ask(ctx: &Context) -> bool {
 
 /// Reads a line that the user types after `prompt`.
 pub async fn prompt(prompt: &str) -> anyhow::Result<String> {
+    Ok(line(prompt).await?.unwrap_or_default())
+}
+
+/// As [`prompt`]; `None` at the end of the input.
+pub async fn line(prompt: &str) -> anyhow::Result<Option<String>> {
     write_stderr_part(prompt);
     let line = tokio::task::spawn_blocking(|| std::io::stdin().lines().next().transpose());
     tokio::select! {
-        line = line => Ok(line??.unwrap_or_default()),
+        line = line => Ok(line??),
         Ok(()) = tokio::signal::ctrl_c() => Err(interrupted().into()),
     }
 }

@@ -1,9 +1,11 @@
 //! `pagi ask` and `pagi plan`.
 
-use std::io::IsTerminal;
+mod files;
+
+use std::{io::IsTerminal, path::PathBuf};
 
 use clap::Args;
-use pagi_api::goal::{GoalRequest, GoalStatus, Interaction, Plan, PlanRequest, Step};
+use pagi_api::goal::{Attachment, GoalRequest, GoalStatus, Interaction, Plan, PlanRequest, Step};
 use serde::Deserialize;
 
 use super::{
@@ -20,8 +22,10 @@ use crate::{
 pub struct AskArgs {
     #[command(flatten)]
     twin: TwinArg,
-    /// What to reach
-    #[arg(required = true)]
+    /// A text or picture that the goal is about; may be given several times
+    #[arg(long = "file", value_name = "PATH")]
+    files: Vec<PathBuf>,
+    /// What to reach [default: a conversation in a terminal, else all of standard input]
     goal: Vec<String>,
 }
 
@@ -57,28 +61,95 @@ struct Text {
     delta: String,
 }
 
-/// Runs a goal: shows its steps as they end, then its output.
+/// Runs a goal, or one after the other.
 pub async fn ask(args: AskArgs, ctx: &Context) -> anyhow::Result<()> {
-    let goal = whole(&args.goal)?;
+    let attachments = args.files.iter().map(|path| files::attachment(path));
+    let attachments: Vec<Attachment> = attachments.collect::<Result<_, _>>()?;
+    let goal = match (args.goal.is_empty(), std::io::stdin().is_terminal()) {
+        (true, true) if !ctx.json => None,
+        (true, false) => {
+            let text = std::io::read_to_string(std::io::stdin());
+            let text = text.map_err(|error| {
+                CliError::usage(format!("cannot read the goal: {error}"), "give it as text")
+            })?;
+            Some(whole(&[text])?)
+        }
+        _ => Some(whole(&args.goal)?),
+    };
     let client = ctx.client()?;
     let twin = args.twin.resolve(&client).await?;
     let path = format!("/interact/{}", encode(&twin.twin_id));
-    let request = GoalRequest {
+    let request = |goal| GoalRequest {
         attended: approvals::can_ask(ctx),
+        attachments: attachments.clone(),
         ..GoalRequest::new(goal)
     };
-    let mut stream = client.post_stream(&path, &request).await?;
-    let outcome = tokio::select! {
-        outcome = crate::mcp::attend(&client, ctx, watch(&client, &mut stream, ctx)) => outcome?,
-        Ok(()) = tokio::signal::ctrl_c() => return Err(left_alone().into()),
+    if let Some(goal) = goal {
+        return tokio::select! {
+            reached = reach(&client, &path, request(goal), ctx) => reached,
+            Ok(()) = tokio::signal::ctrl_c() => Err(left_alone().into()),
+        };
+    }
+    converse(&client, &path, request, ctx).await
+}
+
+/// Takes one goal after the other from the terminal. The twin remembers what was said before.
+async fn converse(
+    client: &Client,
+    path: &str,
+    request: impl Fn(String) -> GoalRequest,
+    ctx: &Context,
+) -> anyhow::Result<()> {
+    ctx.note("Type a goal. Ctrl-C stops the twin's goals under way; Ctrl-D ends the conversation.");
+    // The steps would bury the conversation.
+    let answers = Context {
+        quiet: ctx.verbose == 0,
+        ..ctx.clone()
     };
+    while let Some(line) = approvals::line("> ").await? {
+        let Ok(goal) = whole(&[line]) else {
+            continue;
+        };
+        let ended = tokio::select! {
+            ended = reach(client, path, request(goal), &answers) => ended,
+            Ok(()) = tokio::signal::ctrl_c() => {
+                let _: serde_json::Value = client.post(&format!("{path}/stop"), &serde_json::json!({})).await?;
+                ctx.note("\nstopped");
+                continue;
+            }
+        };
+        match ended
+            .as_ref()
+            .map_err(anyhow::Error::downcast_ref::<CliError>)
+        {
+            // The answer has said why the goal was not reached.
+            Err(Some(error)) if error.reported => {}
+            Err(Some(error)) if error.status.is_some() => {
+                ctx.note(&format!("{}; {}", error.cause, error.next))
+            }
+            _ => ended?,
+        }
+    }
+    ctx.note("");
+    Ok(())
+}
+
+/// Runs a goal: shows its steps as they end, then its output.
+async fn reach(
+    client: &Client,
+    path: &str,
+    request: GoalRequest,
+    ctx: &Context,
+) -> anyhow::Result<()> {
+    let mut stream = client.post_stream(path, &request).await?;
+    let outcome = crate::mcp::attend(client, ctx, watch(client, &mut stream, ctx)).await?;
     if ctx.json {
         ctx.document(&outcome)?;
     } else {
         ctx.print(&ending(&outcome, ctx.quiet))?;
     }
     if !outcome.approvals.is_empty() {
-        if approvals::ask_now(&client, &outcome.approvals, ctx).await? {
+        if approvals::ask_now(client, &outcome.approvals, ctx).await? {
             return Ok(());
         }
         if outcome.status != GoalStatus::Completed {

@@ -3,7 +3,7 @@
 
 mod sections;
 
-use std::{path::Path, time::Duration};
+use std::{collections::BTreeSet, path::Path, time::Duration};
 
 use pagi_bootstrap::BootstrapList;
 use pagi_messages::Did;
@@ -50,6 +50,8 @@ pub const TEMPLATE: &str = r#"# Settings of this pagi node. Every line shows a d
 [inference]
 # url = ""                                         # an OpenAI-compatible server; PAGI_LLM_URL
 # model = ""                                       # PAGI_LLM_MODEL; the key is PAGI_LLM_API_KEY
+# peers = []                                       # DIDs of nodes whose model to use instead; pagi model use
+# lend_to = []                                     # DIDs of nodes that may use this node's model; pagi model lend
 # timeout_s = 120                                  # how long to wait for the server, seconds
 # max_turns = 8                                    # turns with tool calls for one goal
 # fallback = "none"                                # "planner": answer without the model while it is away
@@ -333,7 +335,39 @@ impl Config {
         dids(&self.mailbox.keepers, "mailbox.keepers")
     }
 
-    /// The engine goals go to.
+    /// The nodes whose model goals go to. A server comes before them.
+    ///
+    /// # Errors
+    /// [`CliError`] for what is no DID.
+    pub fn lenders(&self) -> Result<Vec<Did>, CliError> {
+        let mut lenders = dids(&self.inference.peers, "inference.peers")?;
+        lenders.retain(|_| self.inference.url.is_empty());
+        Ok(lenders)
+    }
+
+    /// The nodes that may use this node's model.
+    ///
+    /// # Errors
+    /// [`CliError`] for what is no DID.
+    pub fn borrowers(&self) -> Result<Vec<Did>, CliError> {
+        dids(&self.inference.lend_to, "inference.lend_to")
+    }
+
+    /// How the model is asked.
+    #[must_use]
+    pub fn model(&self, api_key: Option<String>) -> ModelConfig {
+        let section = &self.inference;
+        ModelConfig {
+            url: section.url.clone(),
+            model: section.model.clone(),
+            api_key: api_key.map(Into::into),
+            timeout: Duration::from_secs(section.timeout_s.max(1)),
+            max_turns: section.max_turns,
+            fall_back_to_planner: section.fallback == Fallback::Planner,
+        }
+    }
+
+    /// The engine goals go to where there are no [lenders](Config::lenders).
     ///
     /// # Errors
     /// [`CliError`] where a URL is set without a model, or cannot be used.
@@ -348,15 +382,8 @@ impl Config {
                 "set PAGI_LLM_MODEL or inference.model to the name of a model it serves",
             ));
         }
-        let model = ChatModel::new(&ModelConfig {
-            url: section.url.clone(),
-            model: section.model.clone(),
-            api_key: api_key.map(Into::into),
-            timeout: Duration::from_secs(section.timeout_s.max(1)),
-            max_turns: section.max_turns,
-            fall_back_to_planner: section.fallback == Fallback::Planner,
-        })
-        .map_err(|error| CliError::usage(error.to_string(), "correct PAGI_LLM_URL"))?;
+        let model = ChatModel::new(&self.model(api_key))
+            .map_err(|error| CliError::usage(error.to_string(), "correct PAGI_LLM_URL"))?;
         Ok(Engine::Model(Box::new(model)))
     }
 
@@ -372,12 +399,40 @@ impl Config {
     }
 }
 
-/// Has goals go to `model` of the server at `url` from the next start on; where both are empty, to none. The rest of
-/// the file stays as it is.
+/// Has goals go to `model` of the server at `url`, or of `peers`; where all are empty, to none.
 ///
 /// # Errors
 /// [`CliError`] where the file cannot be read or written.
-pub fn set_model(data_dir: &Path, url: &str, model: &str) -> Result<(), CliError> {
+pub fn set_model(data_dir: &Path, url: &str, model: &str, peers: &[Did]) -> Result<(), CliError> {
+    let text = |text: &str| (!text.is_empty()).then(|| text.into());
+    set_inference(
+        data_dir,
+        [
+            ("url", text(url)),
+            ("model", text(model)),
+            ("peers", list(peers)),
+        ],
+    )
+}
+
+/// Lets these nodes use the model, and no others.
+///
+/// # Errors
+/// As [`set_model`].
+pub fn set_borrowers(data_dir: &Path, nodes: &BTreeSet<Did>) -> Result<(), CliError> {
+    set_inference(data_dir, [("lend_to", list(nodes))])
+}
+
+fn list<'a>(nodes: impl IntoIterator<Item = &'a Did>) -> Option<toml_edit::Value> {
+    let list: toml_edit::Array = nodes.into_iter().map(Did::as_str).collect();
+    (!list.is_empty()).then(|| list.into())
+}
+
+/// Sets or removes settings of `[inference]`. The rest of the file stays as it is.
+fn set_inference(
+    data_dir: &Path,
+    settings: impl IntoIterator<Item = (&'static str, Option<toml_edit::Value>)>,
+) -> Result<(), CliError> {
     // It makes the file where there is none, and refuses a broken one.
     Config::load(data_dir)?;
     let path = data_dir.join(FILE);
@@ -391,10 +446,10 @@ pub fn set_model(data_dir: &Path, url: &str, model: &str) -> Result<(), CliError
     let mut file: toml_edit::DocumentMut = text.parse().map_err(|error| cannot(&error))?;
     let section = file.entry("inference").or_insert_with(toml_edit::table);
     let before = section.to_string();
-    for (name, value) in [("url", url), ("model", model)] {
-        if !value.is_empty() {
+    for (name, value) in settings {
+        if let Some(value) = value {
             section[name] = toml_edit::value(value);
-        } else if let Some(section) = section.as_table_mut() {
+        } else if let Some(section) = section.as_table_like_mut() {
             section.remove(name);
         }
     }
@@ -403,6 +458,7 @@ pub fn set_model(data_dir: &Path, url: &str, model: &str) -> Result<(), CliError
     }
     let begun = path.with_extension("part");
     std::fs::write(&begun, file.to_string())
+        .and_then(|()| std::fs::File::open(&begun)?.sync_all())
         .and_then(|()| std::fs::rename(&begun, &path))
         .map_err(|error| cannot(&error))
 }

@@ -24,6 +24,8 @@ pub struct CliError {
     pub code: u8,
     /// The command's own document is on stdout already, so that the error must not add another.
     pub reported: bool,
+    /// No node runs on the data directory.
+    pub is_node_down: bool,
 }
 
 impl CliError {
@@ -37,6 +39,7 @@ impl CliError {
             missing: None,
             code: 1,
             reported: false,
+            is_node_down: false,
         }
     }
 

@@ -200,7 +200,7 @@ enum Command {
     /// MCP servers, whose tools the twins can use
     #[command(subcommand)]
     Mcp(mcp::McpCommand),
-    /// Models that goals are given to: installed ones and those of servers
+    /// Models that goals are given to: installed ones, those of servers, and those of other nodes
     #[command(subcommand)]
     Model(model::ModelCommand),
     /// The playbook all nodes share

@@ -1,33 +1,33 @@
 //! `pagi model`: the models that goals may be given to.
 
-use std::{path::PathBuf, time::Instant};
+mod peers;
+mod pull;
 
 use clap::{Args, Subcommand};
-use pagi_model::{CATALOGUE, Files, Installed, Known, Models, Offer, Progress, Server, Use, known};
-use pagi_twin::{
-    inference::{ChatModel, Engine},
-    planner::{Example, ToolInfo},
-};
+use pagi_api::models::{ModelTrial, ModelsView, PeerModels};
+use pagi_model::{CATALOGUE, Files, Installed, Known, Models, Server, Use, known};
+use pagi_twin::inference::{ChatModel, Engine};
 use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
 use super::{CliError, Context, interrupted};
 use crate::{
     config::{self, Config},
-    context::write_stderr_part,
     ipfs::progress::bytes,
-    render::Table,
+    render::{Table, clean_line},
 };
 
 /// `pagi model …`.
 #[derive(Debug, Subcommand)]
 pub enum ModelCommand {
-    /// List the models that are installed, those to be had, and model servers on this machine
+    /// List the models that are installed, those to be had, those of other nodes, and servers on this machine
     List,
-    /// Download a model from huggingface.co and make it ready to run in the node
-    Pull(PullArgs),
-    /// Give goals to a model: an installed one, or one of a server
+    /// Get models that run in the node: from the swarm, or else from huggingface.co
+    Pull(pull::PullArgs),
+    /// Give goals to a model: an installed one, one of a server, or one that other nodes lend
     Use(UseArgs),
+    /// Let other nodes use this node's language model
+    Lend(peers::LendArgs),
     /// Delete an installed model
     Remove {
         /// Its name, as `pagi model list` shows it
@@ -37,24 +37,17 @@ pub enum ModelCommand {
     Test,
 }
 
-/// `pagi model pull`.
-#[derive(Debug, Args)]
-pub struct PullArgs {
-    /// The models [default: those that are best to begin with, one for meaning and one for text]
-    names: Vec<String>,
-    /// Take the files from this folder instead of the network
-    #[arg(long, value_name = "DIR")]
-    from: Option<PathBuf>,
-}
-
 /// `pagi model use`.
 #[derive(Debug, Args)]
 pub struct UseArgs {
-    /// The model's name
+    /// The model's name; `planner` for none but those that run in the node
     name: String,
     /// The server that has it; not needed for one on this machine
     #[arg(long, value_name = "URL")]
     url: Option<String>,
+    /// A node that lends it: a DID or peer id, or the name of a twin there; further ones take over
+    #[arg(long = "peer", value_name = "NODE", conflicts_with = "url")]
+    peers: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -62,6 +55,9 @@ struct Listed {
     installed: Vec<InUse>,
     available: Vec<Available>,
     servers: Vec<Server>,
+    /// What goals go to, where the node runs.
+    engine: Option<String>,
+    peers: Vec<PeerModels>,
 }
 
 #[derive(Serialize)]
@@ -76,6 +72,8 @@ struct Available {
     #[serde(flatten)]
     model: &'static Known,
     bytes: u64,
+    /// The files as nodes give them to each other.
+    cids: Vec<String>,
 }
 
 /// Runs a `pagi model` command.
@@ -84,11 +82,12 @@ pub async fn model(command: ModelCommand, ctx: &Context) -> anyhow::Result<()> {
     match command {
         ModelCommand::List => list(ctx, &files).await,
         ModelCommand::Pull(args) => tokio::select! {
-            done = pull(args, ctx, &files) => done,
+            done = pull::pull(args, ctx, &files) => done,
             // What was downloaded is kept.
             Ok(()) = tokio::signal::ctrl_c() => Err(interrupted().into()),
         },
         ModelCommand::Use(args) => choose(args, ctx, &files).await,
+        ModelCommand::Lend(args) => peers::lend(args, ctx).await,
         ModelCommand::Remove { name } => {
             if !files.remove(&name).map_err(failed)? {
                 return Err(no_such(&name).into());
@@ -114,12 +113,16 @@ async fn list(ctx: &Context, files: &Files) -> anyhow::Result<()> {
     let installed = files.installed();
     let available = CATALOGUE.iter();
     let is_new = |known: &&Known| !installed.iter().any(|model| model.name == known.name);
+    let running: Option<ModelsView> = ctx.client()?.get("/models").await.ok();
     let listed = Listed {
+        engine: running.as_ref().map(|view| view.engine.clone()),
+        peers: running.map(|view| view.peers).unwrap_or_default(),
         available: available
             .filter(is_new)
             .map(|model| Available {
                 model,
                 bytes: model.size(),
+                cids: model.ready.iter().map(pagi_model::Source::cid).collect(),
             })
             .collect(),
         installed: installed
@@ -136,6 +139,9 @@ async fn list(ctx: &Context, files: &Files) -> anyhow::Result<()> {
 
 fn shown(ctx: &Context, listed: &Listed) -> String {
     let mut text = String::new();
+    if let Some(engine) = &listed.engine {
+        text.push_str(&format!("Goals go to: {}\n\n", clean_line(engine)));
+    }
     if !listed.installed.is_empty() {
         let mut table = Table::new(&["INSTALLED", "FOR", "IN USE", "LICENCE"]);
         for one in &listed.installed {
@@ -162,6 +168,24 @@ fn shown(ctx: &Context, listed: &Listed) -> String {
         text.push_str(&table.render(ctx.width));
         text.push_str("\n\n");
     }
+    if !listed.peers.is_empty() {
+        let mut table = Table::new(&[
+            "NODE",
+            "LENDS: `pagi model use`",
+            "GIVES: `pagi model pull`",
+        ]);
+        for peer in &listed.peers {
+            let has: Vec<&str> = peer
+                .has
+                .iter()
+                .filter_map(|name| Some(known(name)?.name))
+                .collect();
+            let lends = clean_line(peer.lends.as_deref().unwrap_or_default());
+            table.row([peer.node.clone(), lends, has.join(", ")]);
+        }
+        text.push_str(&table.render(ctx.width));
+        text.push_str("\n\n");
+    }
     if listed.servers.is_empty() {
         text.push_str("No model server was found on this machine.");
     } else {
@@ -175,257 +199,92 @@ fn shown(ctx: &Context, listed: &Listed) -> String {
     text
 }
 
-async fn pull(args: PullArgs, ctx: &Context, files: &Files) -> anyhow::Result<()> {
-    let mut wanted = Vec::new();
-    for name in &args.names {
-        wanted.push(known(name).ok_or_else(|| no_such(name))?);
-    }
-    if wanted.is_empty() {
-        let first = |wanted| CATALOGUE.iter().find(|known| known.r#use == wanted);
-        wanted.extend([Use::Meaning, Use::Text].into_iter().filter_map(first));
-    }
-    let mut got = Vec::new();
-    for model in wanted {
-        if let Some(here) = files
-            .installed()
-            .into_iter()
-            .find(|one| one.name == model.name)
-        {
-            ctx.note(&format!("{} is installed already", model.name));
-            got.push(here);
-            continue;
-        }
-        let source = match &args.from {
-            Some(folder) => folder.display().to_string(),
-            None => format!("{}/{}", pagi_model::hub(), model.repository),
-        };
-        ctx.note(&format!(
-            "{}: {} from {source} ({})",
-            model.name,
-            bytes(model.size()),
-            model.licence
-        ));
-        let mut line = Line::new(ctx);
-        let done = match args.from.clone() {
-            Some(folder) => {
-                let files = files.clone();
-                let take = move || files.take(model, &folder, &mut |_| {});
-                tokio::task::spawn_blocking(take).await?
-            }
-            None => {
-                files
-                    .fetch(model, &mut |progress| line.show(progress))
-                    .await
-            }
-        };
-        drop(line);
-        got.push(done.map_err(|error| {
-            CliError::new(error.to_string(), "try again; what was downloaded is kept")
-        })?);
-    }
-    ctx.show(&got, || {
-        let names: Vec<&str> = got.iter().map(|model| model.name.as_str()).collect();
-        format!(
-            "{} ready; a running node uses them from the next goal on",
-            names.join(" and ")
-        )
-    })
-}
-
-/// A line of progress that changes, on a terminal alone.
-struct Line {
-    terminal: bool,
-    shown: Option<Instant>,
-}
-
-impl Line {
-    fn new(ctx: &Context) -> Self {
-        Self {
-            terminal: !ctx.quiet && std::io::IsTerminal::is_terminal(&std::io::stderr()),
-            shown: None,
-        }
-    }
-
-    fn show(&mut self, progress: Progress) {
-        let soon = self
-            .shown
-            .is_some_and(|shown| shown.elapsed().as_millis() < 200);
-        if !self.terminal || soon {
-            return;
-        }
-        self.shown = Some(Instant::now());
-        let text = match progress {
-            Progress::Fetched(have, all) => format!("downloaded {} of {}", bytes(have), bytes(all)),
-            Progress::Prepared(part) => format!("made ready: {:.0} %", 100.0 * part),
-        };
-        write_stderr_part(&format!("\r\x1b[K{text}"));
-    }
-}
-
-impl Drop for Line {
-    fn drop(&mut self) {
-        if self.shown.is_some() {
-            write_stderr_part("\r\x1b[K");
-        }
+/// Has a running node take up the changed settings; `None` where none runs.
+async fn reload(ctx: &Context) -> Result<Option<ModelsView>, CliError> {
+    // The file that was changed is that of the data directory, whatever `--control` names.
+    match ctx.local_client().post("/models/reload", &json!({})).await {
+        Err(error) if error.is_node_down => Ok(None),
+        view => view.map(Some),
     }
 }
 
 async fn choose(args: UseArgs, ctx: &Context, files: &Files) -> anyhow::Result<()> {
-    let installed = files.installed();
-    let here = installed.iter().find(|model| model.name == args.name);
-    if let Some(model) = here.filter(|_| args.url.is_none()) {
-        files.choose(model).map_err(failed)?;
-        if model.r#use == Use::Text {
-            config::set_model(&ctx.data_dir, "", "")?;
+    let (mut name, mut url) = (args.name.as_str(), args.url.unwrap_or_default());
+    let mut lenders = peers::nodes(ctx, &args.peers).await?;
+    if url.is_empty() && lenders.is_empty() {
+        let installed = files.installed();
+        if let Some(model) = installed.iter().find(|model| model.name == name) {
+            files.choose(model).map_err(failed)?;
+            if model.r#use == Use::Text {
+                config::set_model(&ctx.data_dir, "", "", &[])?;
+            }
+            reload(ctx).await?;
+            return ctx.show(model, || {
+                format!("{} is used for {}", model.name, model.r#use)
+            });
         }
-        return ctx.show(model, || {
-            format!("{} is used for {}", model.name, model.r#use)
-        });
+        let mut servers = pagi_model::servers_here().await.into_iter();
+        if name == Engine::Planner.name() {
+            name = "";
+        } else if let Some(server) = servers.find(|server| server.models.contains(&args.name)) {
+            url = server.url;
+        } else {
+            lenders = peers::lenders_of(&ctx.client()?, name).await?;
+        }
+    } else if !url.is_empty() {
+        let base = pagi_twin::inference::chat_base(&url);
+        base.map_err(|_| {
+            CliError::usage(
+                format!("`{url}` is no http(s) URL"),
+                "give one like http://127.0.0.1:11434",
+            )
+        })?;
     }
-    let url = match args.url {
-        Some(url) => url,
-        None => {
-            let servers = pagi_model::servers_here().await;
-            let server = servers
-                .into_iter()
-                .find(|server| server.models.contains(&args.name));
-            server.ok_or_else(|| no_such(&args.name))?.url
+    config::set_model(&ctx.data_dir, &url, name, &lenders)?;
+    let engine = reload(ctx).await?.map(|view| view.engine);
+    if !lenders.is_empty() && known(name).is_some() && files.in_use(Use::Meaning).is_none() {
+        ctx.note("a model this small does not choose tools: `pagi model pull all-minilm-l6-v2` gets one that does");
+    }
+    ctx.show(&json!({"url": url, "model": args.name, "peers": lenders, "engine": engine}), || {
+        let mut text = match &engine {
+            Some(engine) => format!("goals go to: {}", clean_line(engine)),
+            None => format!("goals go to {} once the node runs", args.name),
+        };
+        if !lenders.is_empty() {
+            text.push_str("\nthese nodes read your goals, and the notes and tool results that go with them:");
+            text.extend(lenders.iter().map(|node| format!("\n  {node}")));
         }
-    };
-    config::set_model(&ctx.data_dir, &url, &args.name)?;
-    ctx.show(&json!({"url": url, "model": args.name}), || {
-        format!(
-            "goals go to {} at {url} once the node is started again",
-            args.name
-        )
+        text
     })
 }
 
-/// What a model did when it was tried.
-#[derive(Serialize)]
-struct Tried {
-    model: String,
-    /// It called the tool that the request needs.
-    calls_tools: bool,
-    /// The parameters were right.
-    right_parameters: bool,
-    seconds: f64,
-    /// What it did, in words.
-    told: String,
-}
-
-/// A request that needs the tool, and what the tool is to be given.
-const REQUEST: &str = "What is 17 times 23?";
-
 async fn test(ctx: &Context) -> anyhow::Result<()> {
-    let key = std::env::var("PAGI_LLM_API_KEY").ok();
-    let tried = match Config::load(&ctx.data_dir)?.engine(key)? {
-        Engine::Model(model) => test_server(&model).await?,
-        Engine::Planner => test_installed(ctx).await?,
+    let config = Config::load(&ctx.data_dir)?;
+    let tried: ModelTrial = if config.lenders()?.is_empty() {
+        let model = match config.engine(std::env::var("PAGI_LLM_API_KEY").ok())? {
+            Engine::Model(model) | Engine::Assisted(model) => Some(*model),
+            Engine::Planner => ChatModel::built_in(&Models::open(&ctx.data_dir)),
+        };
+        let next = "`pagi model list` shows what there is";
+        let model = model.ok_or_else(|| CliError::new("no language model is in use", next))?;
+        model
+            .trial()
+            .await
+            .map_err(|error| CliError::new(error.to_string(), next))?
+    } else {
+        ctx.client()?.post("/models/test", &json!({})).await?
     };
     ctx.show(&tried, || {
         let yes = |done: bool| if done { "yes" } else { "no" };
         format!(
-            "{}, asked \u{201c}{REQUEST}\u{201d}:\n  calls tools        {}\n  right parameters   {}\n  \
+            "{}, asked \u{201c}{}\u{201d}:\n  calls tools        {}\n  right parameters   {}\n  \
              time               {:.1} s\n  {}",
-            tried.model,
+            clean_line(&tried.model),
+            tried.request,
             yes(tried.calls_tools),
             yes(tried.right_parameters),
             tried.seconds,
-            tried.told
+            clean_line(&tried.told)
         )
     })
-}
-
-fn calculator() -> ToolInfo {
-    ToolInfo {
-        name: "calculator".into(),
-        description: "Calculates the result of a mathematical expression".into(),
-        parameters: json!({"type": "object", "required": ["expression"],
-            "properties": {"expression": {"type": "string"}}}),
-        read_only: true,
-        examples: vec![Example {
-            request: "How much is 4 plus 5?".into(),
-            parameters: Some(json!({"expression": "4 + 5"})),
-        }],
-    }
-}
-
-/// Whether parameters name the two numbers and nothing else.
-fn are_right(parameters: &Map<String, Value>) -> bool {
-    let expression = parameters.get("expression").and_then(Value::as_str);
-    let figures: String = expression
-        .unwrap_or_default()
-        .chars()
-        .filter(char::is_ascii_digit)
-        .collect();
-    ["1723", "2317"].contains(&figures.as_str())
-}
-
-async fn test_server(model: &ChatModel) -> anyhow::Result<Tried> {
-    let start = Instant::now();
-    let asked = [json!({"role": "user", "content": REQUEST})];
-    let turn = model.turn(&asked, &[calculator()], &mut |_| {}).await;
-    let turn = turn.map_err(|error| {
-        CliError::new(error.to_string(), "`pagi model list` shows what there is")
-    })?;
-    let call = turn.calls.first();
-    let parameters = call.and_then(|call| serde_json::from_str(&call.arguments).ok());
-    Ok(Tried {
-        model: format!("{} at {}", model.name(), model.base()),
-        calls_tools: call.is_some_and(|call| call.name == "calculator"),
-        right_parameters: parameters.as_ref().is_some_and(are_right),
-        seconds: start.elapsed().as_secs_f64(),
-        told: match (call, turn.toolless) {
-            (Some(call), _) => format!("it called {} {}", call.name, call.arguments),
-            (None, Some(why)) => format!("it takes no tools: {why}"),
-            (None, None) => format!("it answered: {}", turn.text.trim()),
-        },
-    })
-}
-
-async fn test_installed(ctx: &Context) -> anyhow::Result<Tried> {
-    let models = Models::open(&ctx.data_dir);
-    let Some(name) = models.name(Use::Text) else {
-        let next =
-            "`pagi model pull` gets one that runs in the node; `pagi model list` shows servers";
-        return Err(CliError::new("no language model is in use", next).into());
-    };
-    let start = Instant::now();
-    let tool = calculator();
-    let offer = Offer {
-        examples: tool
-            .examples
-            .into_iter()
-            .filter_map(|one| Some((one.request, one.parameters?)))
-            .collect(),
-        name: tool.name,
-        description: tool.description,
-        parameters: tool.parameters,
-    };
-    let parameters = models
-        .text(move |language, stopped| language.parameters(&offer, REQUEST, &Map::new(), stopped));
-    let parameters = parameters.await.map_err(failed)?;
-    Ok(Tried {
-        model: format!("{name} in the node"),
-        calls_tools: true,
-        right_parameters: are_right(&parameters),
-        seconds: start.elapsed().as_secs_f64(),
-        told: format!("it called calculator {}", Value::from(parameters)),
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parameters_are_right_whatever_the_sign() {
-        for expression in ["17 * 23", "17*23", "23 x 17"] {
-            let parameters = Map::from_iter([("expression".to_owned(), json!(expression))]);
-            assert!(are_right(&parameters));
-        }
-        let sum = Map::from_iter([("expression".to_owned(), json!("17 + 3"))]);
-        assert!(!are_right(&sum) && !are_right(&Map::new()));
-    }
 }

@@ -156,7 +156,7 @@ fn bad_usage_is_exit_code_2_and_help_is_0() {
         "demo --nodes 0",
         "demo --nodes 10",
         "demo --nodes x",
-        "ask",
+        "model pull --yes --offline",
         "emotion set calm 1.1",
         "emotion set calm NaN",
         "events --type Nonsense",

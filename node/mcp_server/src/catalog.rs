@@ -136,10 +136,8 @@ _ => *wanted == twin.twin_id || *wanted == twin.state["name"],
     async fn ask_twin(&self, call: &Call) -> Result<CallToolResult, ApiError> {
         let twin = self.twin(call).await?;
         let request = GoalRequest {
-            goal: text(call, "goal")?.to_owned(),
             origin: Origin::Mcp,
-            attended: false,
-            budget: None,
+            ..GoalRequest::new(text(call, "goal")?)
         };
         let (sink, mut progress) = tokio::sync::mpsc::channel(64);
         let report = async move {

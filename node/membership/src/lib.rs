@@ -10,6 +10,7 @@
 //! A swarm that is a name alone has no gate: everybody is in.
 
 mod admission_log;
+mod copies;
 mod invite;
 mod keeper;
 mod pending_peers;
@@ -30,6 +31,7 @@ use tokio::{
 
 use self::keeper::{Command, Keeper};
 
+pub use self::copies::Copies;
 pub use self::invite::targets;
 pub use self::keeper::GateError;
 

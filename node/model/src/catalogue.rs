@@ -1,5 +1,6 @@
 //! Models that are known to work, and where they are.
 
+use cid::{Cid, multihash::Multihash};
 use serde::Serialize;
 
 use crate::error::Use;
@@ -20,9 +21,15 @@ pub struct Known {
     /// Its files there.
     #[serde(skip)]
     pub files: &'static [Source],
+    /// Its files as the engine reads them, and as nodes give them to each other.
+    #[serde(skip)]
+    pub ready: &'static [Source],
+    /// It was taught to choose among tools that it is shown.
+    #[serde(skip)]
+    pub calls_tools: bool,
 }
 
-/// A file on the model hub.
+/// A file of a model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Source {
     /// Its path in the repository.
@@ -41,37 +48,107 @@ impl Known {
     pub fn size(&self) -> u64 {
         self.files.iter().map(|file| file.size).sum()
     }
+
+    /// Bytes on disk, and from another node.
+    #[must_use]
+    pub fn ready_size(&self) -> u64 {
+        self.ready.iter().map(|file| file.size).sum()
+    }
+
+    /// Whether the hub's files are converted for the engine.
+    pub(crate) fn is_converted(&self) -> bool {
+        self.files != self.ready
+    }
 }
 
-const SMOLLM2_TOKENIZER: Source = Source {
-    path: "tokenizer.json",
-    name: "tokenizer.json",
-    size: 2_104_556,
-    sha256: "9ca9acddb6525a194ec8ac7a87f24fbba7232a9a15ffa1af0c1224fcd888e47c",
-};
+impl Source {
+    /// Its CID: version 1, of the raw bytes as one block.
+    #[must_use]
+    pub fn cid(&self) -> String {
+        const RAW: u64 = 0x55;
+        const SHA2_256: u64 = 0x12;
+        let digest = hex::decode(self.sha256).unwrap_or_default();
+        let hash = Multihash::wrap(SHA2_256, &digest).unwrap_or_default();
+        Cid::new_v1(RAW, hash).to_string()
+    }
+}
+
+/// A file that has the same name everywhere.
+const fn file(name: &'static str, size: u64, sha256: &'static str) -> Source {
+    Source {
+        path: name,
+        name,
+        size,
+        sha256,
+    }
+}
+
+const SMOLLM2_TOKENIZER: Source = file(
+    "tokenizer.json",
+    2_104_556,
+    "9ca9acddb6525a194ec8ac7a87f24fbba7232a9a15ffa1af0c1224fcd888e47c",
+);
+
+const MINILM: &[Source] = &[
+    Source {
+        path: "onnx/model_quantized.onnx",
+        name: "model.onnx",
+        size: 22_972_370,
+        sha256: "afdb6f1a0e45b715d0bb9b11772f032c399babd23bfc31fed1c170afc848bdb1",
+    },
+    file(
+        "tokenizer.json",
+        711_661,
+        "da0e79933b9ed51798a3ae27893d3c5fa4a201126cef75586296df9b4d2c62a0",
+    ),
+];
+
+const MPNET_TOKENIZER: Source = file(
+    "tokenizer.json",
+    466_021,
+    "b8be2c30ba5dd723a6d5ee26d013da103d5408d92ddcb23747622f9e48f1d842",
+);
 
 /// The models, those to take first before others for the same use.
-pub const CATALOGUE: [Known; 4] = [
+pub const CATALOGUE: [Known; 5] = [
     Known {
         name: "all-minilm-l6-v2",
         r#use: Use::Meaning,
         about: "finds notes and tools by what they mean; English",
         licence: "Apache-2.0",
         repository: "Xenova/all-MiniLM-L6-v2",
+        files: MINILM,
+        ready: MINILM,
+        calls_tools: false,
+    },
+    Known {
+        name: "all-mpnet-base-v2",
+        r#use: Use::Notes,
+        about: "finds more notes when you ask in other words; English",
+        licence: "Apache-2.0",
+        repository: "sentence-transformers/all-mpnet-base-v2",
         files: &[
-            Source {
-                path: "onnx/model_quantized.onnx",
-                name: "model.onnx",
-                size: 22_972_370,
-                sha256: "afdb6f1a0e45b715d0bb9b11772f032c399babd23bfc31fed1c170afc848bdb1",
-            },
-            Source {
-                path: "tokenizer.json",
-                name: "tokenizer.json",
-                size: 711_661,
-                sha256: "da0e79933b9ed51798a3ae27893d3c5fa4a201126cef75586296df9b4d2c62a0",
-            },
+            MPNET_TOKENIZER,
+            file(
+                "config.json",
+                571,
+                "d46a3e04ded82bba22528424480697d394eeda6a27484e08c5bb2bdf5906cfa0",
+            ),
+            file(
+                "model.safetensors",
+                437_971_872,
+                "78c0197b6159d92658e319bc1d72e4c73a9a03dd03815e70e555c5ef05615658",
+            ),
         ],
+        ready: &[
+            MPNET_TOKENIZER,
+            file(
+                "model.onnx",
+                81_148_069,
+                "87c24b7f539889b3f464a01ea9816d3c05105b6b888137953f16286fee9ce237",
+            ),
+        ],
+        calls_tools: false,
     },
     Known {
         name: "smollm2-360m",
@@ -81,19 +158,26 @@ pub const CATALOGUE: [Known; 4] = [
         repository: "HuggingFaceTB/SmolLM2-360M-Instruct",
         files: &[
             SMOLLM2_TOKENIZER,
-            Source {
-                path: "config.json",
-                name: "config.json",
-                size: 846,
-                sha256: "224f72354f10d617a359cc82ad15a3c96e866b9b2ffadb81997eeea9e88e22ee",
-            },
-            Source {
-                path: "model.safetensors",
-                name: "model.safetensors",
-                size: 723_674_912,
-                sha256: "e6bffe7435d7ddc10fd3b9a9efd429dafbacb1cb17015fb5562664e7532bf86e",
-            },
+            file(
+                "config.json",
+                846,
+                "224f72354f10d617a359cc82ad15a3c96e866b9b2ffadb81997eeea9e88e22ee",
+            ),
+            file(
+                "model.safetensors",
+                723_674_912,
+                "e6bffe7435d7ddc10fd3b9a9efd429dafbacb1cb17015fb5562664e7532bf86e",
+            ),
         ],
+        ready: &[
+            SMOLLM2_TOKENIZER,
+            file(
+                "model.onnx",
+                305_396_417,
+                "98c193ae5c9c5bb18e25a4b7750485174c245950fd348d9cb1bc465416816bd9",
+            ),
+        ],
+        calls_tools: false,
     },
     Known {
         name: "smollm2-1.7b",
@@ -103,19 +187,26 @@ pub const CATALOGUE: [Known; 4] = [
         repository: "HuggingFaceTB/SmolLM2-1.7B-Instruct",
         files: &[
             SMOLLM2_TOKENIZER,
-            Source {
-                path: "config.json",
-                name: "config.json",
-                size: 908,
-                sha256: "994f50b16abb4ae00880baefe03c10260b5bd608d2bf586f7056ca05a534feea",
-            },
-            Source {
-                path: "model.safetensors",
-                name: "model.safetensors",
-                size: 3_422_777_952,
-                sha256: "f55217be716b6a997b97b9d8d7eb6fad02e00858f5010ec24f64603c3a98a0e8",
-            },
+            file(
+                "config.json",
+                908,
+                "994f50b16abb4ae00880baefe03c10260b5bd608d2bf586f7056ca05a534feea",
+            ),
+            file(
+                "model.safetensors",
+                3_422_777_952,
+                "f55217be716b6a997b97b9d8d7eb6fad02e00858f5010ec24f64603c3a98a0e8",
+            ),
         ],
+        ready: &[
+            SMOLLM2_TOKENIZER,
+            file(
+                "model.onnx",
+                1_235_878_697,
+                "60b5e4011c041d306c06bc442617ef4d0aff345ceedcbb1cc786f07af92c11fd",
+            ),
+        ],
+        calls_tools: true,
     },
     Known {
         name: "smollm2-135m",
@@ -125,19 +216,26 @@ pub const CATALOGUE: [Known; 4] = [
         repository: "HuggingFaceTB/SmolLM2-135M-Instruct",
         files: &[
             SMOLLM2_TOKENIZER,
-            Source {
-                path: "config.json",
-                name: "config.json",
-                size: 861,
-                sha256: "8eb740e8bbe4cff95ea7b4588d17a2432deb16e8075bc5828ff7ba9be94d982a",
-            },
-            Source {
-                path: "model.safetensors",
-                name: "model.safetensors",
-                size: 269_060_552,
-                sha256: "5af571cbf074e6d21a03528d2330792e532ca608f24ac70a143f6b369968ab8c",
-            },
+            file(
+                "config.json",
+                861,
+                "8eb740e8bbe4cff95ea7b4588d17a2432deb16e8075bc5828ff7ba9be94d982a",
+            ),
+            file(
+                "model.safetensors",
+                269_060_552,
+                "5af571cbf074e6d21a03528d2330792e532ca608f24ac70a143f6b369968ab8c",
+            ),
         ],
+        ready: &[
+            SMOLLM2_TOKENIZER,
+            file(
+                "model.onnx",
+                132_562_478,
+                "be1bf3b33f3cd89c3176514b5db9d521076b487da6c23695065e07e5c6843658",
+            ),
+        ],
+        calls_tools: false,
     },
 ];
 

@@ -35,6 +35,12 @@ pub enum ModelFault {
         /// Tokens the model reads.
         most: usize,
     },
+    /// No grammar can be made of a schema.
+    #[error("the model cannot write JSON for this schema: {0}")]
+    Schema(String),
+    /// A message has a picture or another part that is no text.
+    #[error("the model in the node reads text alone")]
+    NoText,
     /// A download ended early or brought something else.
     #[error("{url}: {cause}")]
     Download {
@@ -56,14 +62,22 @@ pub enum ModelFault {
 pub enum Use {
     /// Tells which texts mean the same.
     Meaning,
+    /// Finds notes better than the model for meaning, which does it otherwise.
+    Notes,
     /// Writes text and chooses tools.
     Text,
+}
+
+impl Use {
+    /// Every use.
+    pub const ALL: [Self; 3] = [Self::Meaning, Self::Notes, Self::Text];
 }
 
 impl std::fmt::Display for Use {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Meaning => "meaning",
+            Self::Notes => "notes",
             Self::Text => "text",
         })
     }

@@ -1,9 +1,9 @@
-//! Gets models from a model hub. What came before an interruption is kept, and every file is checked.
+//! Gets models from a model hub, or from another node. What came before an interruption is kept, and every file is checked.
 
 use std::{
     fs::{self, File, OpenOptions},
     io::{Read, Write},
-    path::Path,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -66,9 +66,10 @@ impl Files {
         let mut before = 0;
         for file in model.files {
             let url = format!("{source}/resolve/main/{}", file.path);
-            let to = folder.join(file.name);
             let mut told = |bytes| progress(Progress::Fetched(before + bytes, model.size()));
-            fetch_file(&client, &url, file, &to, &mut told).await?;
+            if let Some(partial) = Partial::open(&folder, file)? {
+                fetch_file(&client, &url, partial, &mut told).await?;
+            }
             before += file.size;
         }
         let (files, source) = (self.clone(), source.clone());
@@ -84,77 +85,155 @@ impl Files {
         }
         prepared.await.map_err(ModelFault::engine)?
     }
+
+    /// Gets a known model as the node `source` has it, ready for the engine. `range` gives the next bytes of a
+    /// file from an offset on, or why it cannot. Where that was interrupted before, it goes on.
+    ///
+    /// # Errors
+    /// [`ModelFault`].
+    pub async fn fetch_ready(
+        &self,
+        model: &'static Known,
+        source: &str,
+        range: impl AsyncFn(&Source, u64) -> Result<Vec<u8>, String>,
+        progress: &mut (dyn FnMut(Progress) + Send),
+    ) -> Result<Installed, ModelFault> {
+        let folder = self.gathering(model.name)?;
+        let mut before = 0;
+        for file in model.ready {
+            if let Some(mut partial) = Partial::open(&folder, file)? {
+                while partial.have < file.size {
+                    let bytes = range(file, partial.have).await;
+                    let bytes = bytes.map_err(|cause| ModelFault::Download {
+                        url: source.to_owned(),
+                        cause,
+                    })?;
+                    if bytes.is_empty() {
+                        break;
+                    }
+                    partial.add(&bytes)?;
+                    progress(Progress::Fetched(before + partial.have, model.ready_size()));
+                }
+                partial.finish(source)?;
+            }
+            before += file.size;
+        }
+        self.install(model, source, true)
+    }
 }
 
 async fn fetch_file(
     client: &reqwest::Client,
     url: &str,
-    file: &Source,
-    to: &Path,
+    mut partial: Partial<'_>,
     told: &mut (dyn FnMut(u64) + Send),
 ) -> Result<(), ModelFault> {
     let failed = |cause: String| ModelFault::Download {
         url: url.to_owned(),
         cause,
     };
-    if to.exists() && check(to, file).is_ok() {
-        told(file.size);
-        return Ok(());
-    }
-    let part = to.with_extension("part");
-    let mut have = fs::metadata(&part).map_or(0, |part| part.len());
-    if have >= file.size {
-        have = 0;
-    }
     let mut request = client.get(url);
-    if have > 0 {
-        request = request.header(RANGE, format!("bytes={have}-"));
+    if partial.have > 0 {
+        request = request.header(RANGE, format!("bytes={}-", partial.have));
     }
-    let response = request
-        .send()
-        .await
-        .map_err(|error| failed(cause(&error)))?;
+    let response = request.send().await;
+    let mut response = response.map_err(|error| failed(cause(&error)))?;
     let status = response.status();
     if !status.is_success() {
         return Err(failed(format!("the hub answers {status}")));
     }
-    let goes_on = status == StatusCode::PARTIAL_CONTENT;
-    have = if goes_on { have } else { 0 };
-    let opened = OpenOptions::new()
-        .create(true)
-        .write(true)
-        .append(goes_on)
-        .truncate(!goes_on)
-        .open(&part);
-    let mut out = opened.map_err(|error| ModelFault::file(&part, &error))?;
-    let mut response = response;
-    while let Some(bytes) = response
-        .chunk()
-        .await
-        .map_err(|error| failed(cause(&error)))?
-    {
-        out.write_all(&bytes)
-            .map_err(|error| ModelFault::file(&part, &error))?;
-        have += bytes.len() as u64;
-        if have > file.size {
+    if status != StatusCode::PARTIAL_CONTENT {
+        partial.restart()?;
+    }
+    while partial.have < partial.file.size {
+        let bytes = response.chunk().await;
+        let Some(bytes) = bytes.map_err(|error| failed(cause(&error)))? else {
             break;
+        };
+        partial.add(&bytes)?;
+        told(partial.have);
+    }
+    partial.finish(url)
+}
+
+/// A file of which the beginning is here.
+struct Partial<'a> {
+    file: &'a Source,
+    /// Where it is written; it gets its own name once it is whole and checked.
+    path: PathBuf,
+    out: File,
+    /// Bytes so far.
+    have: u64,
+}
+
+impl<'a> Partial<'a> {
+    /// Goes on with `file` in `folder`; `None` where it is whole already.
+    fn open(folder: &Path, file: &'a Source) -> Result<Option<Self>, ModelFault> {
+        if check(&folder.join(file.name), file).is_ok() {
+            return Ok(None);
         }
-        told(have);
+        let path = folder.join(format!("{}.part", file.name));
+        let failed = |error| ModelFault::file(&path, &error);
+        let out = OpenOptions::new().create(true).append(true).open(&path);
+        let out = out.map_err(failed)?;
+        let have = out.metadata().map_err(failed)?.len();
+        let mut partial = Self {
+            file,
+            path,
+            out,
+            have,
+        };
+        if have >= file.size {
+            partial.restart()?;
+        }
+        Ok(Some(partial))
     }
-    out.sync_all()
-        .map_err(|error| ModelFault::file(&part, &error))?;
-    if have < file.size {
-        return Err(failed(format!(
-            "the connection ended after {have} of {} bytes; the same command goes on from there",
-            file.size
-        )));
+
+    fn restart(&mut self) -> Result<(), ModelFault> {
+        self.have = 0;
+        self.out
+            .set_len(0)
+            .map_err(|error| ModelFault::file(&self.path, &error))
     }
-    if let Err(error) = check(&part, file) {
-        // To go on from what is wrong would never end well.
-        let _ = fs::remove_file(&part);
-        return Err(error);
+
+    fn add(&mut self, bytes: &[u8]) -> Result<(), ModelFault> {
+        self.have += bytes.len() as u64;
+        self.out
+            .write_all(bytes)
+            .map_err(|error| ModelFault::file(&self.path, &error))
     }
-    fs::rename(&part, to).map_err(|error| ModelFault::file(to, &error))
+
+    /// Checks the file, which came from `source`, and gives it its name.
+    fn finish(self, source: &str) -> Result<(), ModelFault> {
+        let Self {
+            file,
+            path,
+            out,
+            have,
+        } = self;
+        let failed = |cause: String| ModelFault::Download {
+            url: source.to_owned(),
+            cause,
+        };
+        out.sync_all()
+            .map_err(|error| ModelFault::file(&path, &error))?;
+        if have < file.size {
+            return Err(failed(format!(
+                "it ended after {have} of {} bytes",
+                file.size
+            )));
+        }
+        if check(&path, file).is_err() {
+            // To go on from what is wrong would never end well.
+            let _ = fs::remove_file(&path);
+            return Err(failed(format!(
+                "its {} is not the file of the catalogue",
+                file.name
+            )));
+        }
+        let to = path.with_file_name(file.name);
+        fs::rename(&path, &to).map_err(|error| ModelFault::file(&to, &error))
+    }
 }
 
 /// Whether a file is the one of the catalogue.

@@ -1,6 +1,7 @@
 //! The models on this machine: a folder each, with what the engine needs.
 
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
 };
@@ -8,9 +9,10 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    catalogue::{Known, known},
+    catalogue::{Known, Source, known},
     convert::convert,
     error::{ModelFault, Use},
+    fetch::check,
 };
 
 /// Says what a folder holds. It is written last, so that a folder with it is whole.
@@ -29,6 +31,9 @@ pub struct Installed {
     pub licence: Option<String>,
     /// Where it came from.
     pub source: String,
+    /// Its files are those of the catalogue, so that other nodes can take them.
+    #[serde(default)]
+    pub shared: bool,
 }
 
 /// The folder of models.
@@ -37,12 +42,8 @@ pub struct Files {
     folder: PathBuf,
 }
 
-#[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
-struct Chosen {
-    meaning: Option<String>,
-    text: Option<String>,
-}
+/// The names of the models that the user chose.
+type Chosen = BTreeMap<Use, Option<String>>;
 
 impl Files {
     /// The models of a node with this data directory.
@@ -67,11 +68,8 @@ impl Files {
     /// The model in use: the one that was chosen, or else the first of the catalogue that is here, or any.
     #[must_use]
     pub fn in_use(&self, wanted: Use) -> Option<Installed> {
-        let chosen: Chosen = read(&self.folder.join(CHOSEN)).unwrap_or_default();
-        let chosen = match wanted {
-            Use::Meaning => chosen.meaning,
-            Use::Text => chosen.text,
-        };
+        let mut chosen: Chosen = read(&self.folder.join(CHOSEN)).unwrap_or_default();
+        let chosen = chosen.remove(&wanted).flatten();
         let mut fitting = self.installed();
         fitting.retain(|model| model.r#use == wanted);
         let rank = |model: &Installed| {
@@ -89,11 +87,7 @@ impl Files {
     pub fn choose(&self, model: &Installed) -> Result<(), ModelFault> {
         let path = self.folder.join(CHOSEN);
         let mut chosen: Chosen = read(&path).unwrap_or_default();
-        let name = Some(model.name.clone());
-        match model.r#use {
-            Use::Meaning => chosen.meaning = name,
-            Use::Text => chosen.text = name,
-        }
+        chosen.insert(model.r#use, Some(model.name.clone()));
         write(&path, &chosen)
     }
 
@@ -114,6 +108,19 @@ impl Files {
     #[must_use]
     pub fn at(&self, name: &str) -> PathBuf {
         self.folder.join(name)
+    }
+
+    /// The file with this CID, where it belongs to a model that other nodes can take.
+    #[must_use]
+    pub fn shared_file(&self, cid: &str) -> Option<PathBuf> {
+        let mut shared = self.installed().into_iter().filter(|model| model.shared);
+        shared.find_map(|model| {
+            let file = known(&model.name)?
+                .ready
+                .iter()
+                .find(|file| file.cid() == cid)?;
+            Some(self.at(&model.name).join(file.name))
+        })
     }
 
     /// Where a model's files are gathered before it is whole. What is there may be gone on with.
@@ -141,7 +148,7 @@ impl Files {
             }
             let to = folder.join(file.name);
             fs::copy(&path, &to).map_err(|error| ModelFault::file(&path, &error))?;
-            crate::fetch::check(&to, file)?;
+            check(&to, file)?;
         }
         self.finish(model, &from.display().to_string(), progress)
     }
@@ -154,18 +161,37 @@ impl Files {
         progress: &mut dyn FnMut(f32),
     ) -> Result<Installed, ModelFault> {
         let from = self.gathering(model.name)?;
-        if model.r#use == Use::Text {
+        if model.is_converted() {
             convert(&from, &from.join("model.onnx"), progress)?;
-            for name in ["model.safetensors", "config.json"] {
-                let path = from.join(name);
+        }
+        let is_ready = |file: &Source| check(&from.join(file.name), file).is_ok();
+        self.install(model, source, model.ready.iter().all(is_ready))
+    }
+
+    /// Moves the files that the engine needs to their place, and removes what else was gathered.
+    pub(crate) fn install(
+        &self,
+        model: &Known,
+        source: &str,
+        shared: bool,
+    ) -> Result<Installed, ModelFault> {
+        let from = self.gathering(model.name)?;
+        for entry in fs::read_dir(&from).into_iter().flatten().flatten() {
+            if !model
+                .ready
+                .iter()
+                .any(|file| entry.file_name() == file.name)
+            {
+                let path = entry.path();
                 fs::remove_file(&path).map_err(|error| ModelFault::file(&path, &error))?;
             }
         }
         let about = Installed {
             name: model.name.to_owned(),
             r#use: model.r#use,
-            licence: known(model.name).map(|known| known.licence.to_owned()),
+            licence: Some(model.licence.to_owned()),
             source: source.to_owned(),
+            shared,
         };
         write(&from.join(ABOUT), &about)?;
         let to = self.at(model.name);
@@ -207,6 +233,7 @@ mod tests {
                 r#use: Use::Text,
                 licence: None,
                 source: "here".into(),
+                shared: false,
             };
             write(&files.at(name).join(ABOUT), &about).unwrap();
         }

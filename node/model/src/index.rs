@@ -80,7 +80,8 @@ impl TextIndex {
                 });
                 Found {
                     number: entry.number,
-                    score: alike + WORDS * shared / all.max(f32::MIN_POSITIVE),
+                    // A word or two in common say little: a question in other words has them with any note.
+                    score: alike + WORDS * (shared / all.max(f32::MIN_POSITIVE)).powi(2),
                 }
             })
             .filter(|found| found.score > 0.0)

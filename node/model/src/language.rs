@@ -8,10 +8,12 @@ use std::{path::Path, sync::Arc};
 use rten::{Model, NodeId, RunOptions, ThreadPool, Value, ValueOrView};
 use rten_tensor::{AsView, Layout, NdTensor, Tensor};
 
-use crate::{convert::names, error::ModelFault, tokens::Tokens};
+use crate::{convert::names, error::ModelFault, grammar::Grammars, tokens::Tokens};
 
 /// So many tokens are read at a time. Between two such parts a reader can be stopped.
 const AT_ONCE: usize = 256;
+/// Up to so many tokens are read faster one by one: for several the engine first unpacks every weight.
+const ONE_BY_ONE: usize = 3;
 /// The store for what was read grows by so many tokens.
 const GROWTH: usize = 512;
 /// The most tokens that are read and written for one goal. A store for more takes much memory.
@@ -29,6 +31,7 @@ type Cache = NdTensor<f32, 4>;
 pub struct Language {
     model: Model,
     tokens: Tokens,
+    grammars: Option<Grammars>,
     threads: Arc<ThreadPool>,
     tokens_in: NodeId,
     wanted: NodeId,
@@ -95,6 +98,7 @@ impl Language {
         }
         Ok(Self {
             tokens: Tokens::open(&folder.join("tokenizer.json"))?,
+            grammars: None,
             tokens_in: node(names::TOKENS)?,
             wanted: node(names::WANTED)?,
             last: node(names::LAST)?,
@@ -112,9 +116,23 @@ impl Language {
         &self.tokens
     }
 
-    /// How many tokens one goal may take.
-    pub(crate) fn most(&self) -> usize {
-        MOST_TOKENS
+    /// The grammars for this model's tokens. They are made when they are first needed.
+    pub(crate) fn grammars(&mut self) -> Result<&Grammars, ModelFault> {
+        let grammars = match self.grammars.take() {
+            Some(grammars) => grammars,
+            None => Grammars::new(&self.tokens, self.end()?)?,
+        };
+        Ok(self.grammars.insert(grammars))
+    }
+
+    /// How many tokens may follow a text of so many.
+    ///
+    /// # Errors
+    /// [`ModelFault::TooLong`] where none may.
+    pub(crate) fn room(&self, tokens: usize) -> Result<usize, ModelFault> {
+        let most = MOST_TOKENS;
+        let room = most.checked_sub(tokens).filter(|room| *room > 0);
+        room.ok_or(ModelFault::TooLong { tokens, most })
     }
 
     /// Reads `text` and scores the token after it. What was read before and begins alike is not read again.
@@ -138,51 +156,14 @@ impl Language {
         self.back_to(same);
         let mut scores = Vec::new();
         let rest = text.get(same..).unwrap_or_default();
-        for part in rest.chunks(AT_ONCE) {
+        let at_once = if rest.len() <= ONE_BY_ONE { 1 } else { AT_ONCE };
+        for part in rest.chunks(at_once) {
             if stopped() {
                 return Err(ModelFault::Stopped);
             }
-            scores = self.run(part, &[part.len() - 1])?;
+            scores = self.run(part)?;
         }
         Ok(scores)
-    }
-
-    /// The logarithms of how likely each of `nexts` is to follow `text`.
-    ///
-    /// # Errors
-    /// As [`Language::next`].
-    pub(crate) fn likelihoods(
-        &mut self,
-        text: &[u32],
-        nexts: &[Vec<u32>],
-        stopped: &dyn Fn() -> bool,
-    ) -> Result<Vec<f32>, ModelFault> {
-        let scores = self.next(text, stopped)?;
-        let mut found = Vec::with_capacity(nexts.len());
-        for next in nexts {
-            let Some((first, rest)) = next.split_first() else {
-                found.push(0.0);
-                continue;
-            };
-            let mut sum = log_share(&scores, *first);
-            if !rest.is_empty() {
-                if stopped() {
-                    return Err(ModelFault::Stopped);
-                }
-                let shown = next.get(..rest.len()).unwrap_or_default();
-                let wanted: Vec<usize> = (0..shown.len()).collect();
-                let scores = self.run(shown, &wanted)?;
-                let after = rest
-                    .iter()
-                    .zip(scores.chunks_exact(scores.len() / rest.len()));
-                sum += after
-                    .map(|(token, scores)| log_share(scores, *token))
-                    .sum::<f32>();
-                self.back_to(text.len());
-            }
-            found.push(sum);
-        }
-        Ok(found)
     }
 
     /// Goes on from what was read that begins most like `text`.
@@ -219,8 +200,8 @@ impl Language {
         }
     }
 
-    /// Reads `tokens` after what was read, and scores what follows each of those `wanted`, one after the other.
-    fn run(&mut self, tokens: &[u32], wanted: &[usize]) -> Result<Vec<f32>, ModelFault> {
+    /// Reads `tokens` after what was read, and scores what follows the last of them.
+    fn run(&mut self, tokens: &[u32]) -> Result<Vec<f32>, ModelFault> {
         let total = self.read.len() + tokens.len();
         let ints = |tokens: Vec<i32>| -> ValueOrView<'static> {
             NdTensor::from_data([tokens.len()], tokens).into()
@@ -229,10 +210,7 @@ impl Language {
         let shown = NdTensor::from_data([1, shown.len()], shown);
         let mut inputs: Vec<(NodeId, ValueOrView<'_>)> = vec![
             (self.tokens_in, shown.into()),
-            (
-                self.wanted,
-                ints(wanted.iter().map(|at| *at as i32).collect()),
-            ),
+            (self.wanted, ints(vec![tokens.len() as i32 - 1])),
             (self.last, ints(vec![total as i32 - 1])),
             (self.total, Tensor::from(total as i32).into()),
         ];
@@ -291,14 +269,6 @@ fn alike(one: &[u32], other: &[u32]) -> usize {
 fn floats(value: Value) -> Result<Vec<f32>, ModelFault> {
     let tensor: Tensor<f32> = value.try_into().map_err(ModelFault::engine)?;
     Ok(tensor.to_vec())
-}
-
-/// The logarithm of a token's share, by the scores of all.
-pub(crate) fn log_share(scores: &[f32], token: u32) -> f32 {
-    let most = scores.iter().copied().fold(f32::MIN, f32::max);
-    let sum: f32 = scores.iter().map(|score| (score - most).exp()).sum();
-    let own = scores.get(token as usize).copied().unwrap_or(f32::MIN);
-    own - most - sum.ln()
 }
 
 /// The token with the highest score.

@@ -7,27 +7,25 @@
 //! - [`Language`]: a small language model that reads, chooses and writes.
 //! - [`Files`], [`CATALOGUE`]: which models there are, here and on the model hub.
 
-mod blocks;
 mod catalogue;
+mod chat;
 mod convert;
 mod error;
 mod fetch;
 mod files;
-mod graph;
+mod grammar;
 mod index;
 mod kept;
 mod kinds;
 mod language;
 mod meaning;
 mod models;
-mod parameters;
 mod servers;
 mod talk;
 mod tokens;
-mod tools;
-mod weights;
 
 pub use catalogue::{CATALOGUE, Known, Source, known};
+pub use chat::{Completion, spaced};
 pub use error::{ModelFault, Use};
 pub use fetch::{Progress, hub};
 pub use files::{Files, Installed};
@@ -38,8 +36,6 @@ pub use language::{End, Language};
 pub use meaning::Vector;
 pub use models::Models;
 pub use servers::{Server, servers_here};
-pub use talk::{Saying, Who};
-pub use tools::Offer;
 
 #[cfg(test)]
 mod tests;

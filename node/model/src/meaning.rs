@@ -8,7 +8,7 @@ use rten_tensor::{AsView, Layout, NdTensor, NdTensorView};
 use crate::{error::ModelFault, tokens::Tokens};
 
 /// The most tokens that are read at a time. The model was taught with short texts.
-const MOST_TOKENS: usize = 256;
+pub(crate) const MOST_TOKENS: usize = 256;
 /// About so many are read in one go, of short texts together.
 const AT_ONCE: usize = 512;
 /// How many of them the next part of a long text repeats.
@@ -143,6 +143,9 @@ impl Meaning {
         let [begin, inner @ .., end] = tokens.as_slice() else {
             return Ok(Vec::new());
         };
+        // The tokenizer's reader takes BERT's marks for every model; MPNet has its own.
+        let mark = |name: &str, usual: &u32| self.tokens.control(name).unwrap_or(*usual);
+        let (begin, end) = (&mark("<s>", begin), &mark("</s>", end));
         let room = MOST_TOKENS - 2;
         let mut parts = Vec::new();
         let mut from = 0;

@@ -34,6 +34,7 @@ struct Inner {
     files: Files,
     threads: Arc<ThreadPool>,
     meaning: Mutex<Option<Worker<Meaning>>>,
+    notes: Mutex<Option<Worker<Meaning>>>,
     text: Mutex<Option<Worker<Language>>>,
 }
 
@@ -65,6 +66,7 @@ impl Models {
             files: Files::of(data_dir),
             threads: Arc::new(ThreadPool::with_num_threads(cores.saturating_sub(1).max(1))),
             meaning: Mutex::default(),
+            notes: Mutex::default(),
             text: Mutex::default(),
         };
         Self {
@@ -89,11 +91,40 @@ impl Models {
     /// # Errors
     /// [`ModelFault::NotInstalled`] where there is no model for it, and those of the engine.
     pub async fn meaning(&self, texts: Vec<String>) -> Result<Vec<Vec<Vector>>, ModelFault> {
-        let (name, folder) = self.in_use(Use::Meaning)?;
+        self.read(Use::Meaning, &self.inner.meaning, texts).await
+    }
+
+    /// The name of the model that reads notes and questions about them, where one is installed.
+    #[must_use]
+    pub fn name_for_notes(&self) -> Option<String> {
+        self.name(Use::Notes).or_else(|| self.name(Use::Meaning))
+    }
+
+    /// As [`Models::meaning`], by the model of [`Models::name_for_notes`].
+    ///
+    /// # Errors
+    /// As [`Models::meaning`].
+    pub async fn meaning_of_notes(
+        &self,
+        texts: Vec<String>,
+    ) -> Result<Vec<Vec<Vector>>, ModelFault> {
+        match self.name(Use::Notes) {
+            Some(_) => self.read(Use::Notes, &self.inner.notes, texts).await,
+            None => self.meaning(texts).await,
+        }
+    }
+
+    async fn read(
+        &self,
+        wanted: Use,
+        slot: &Mutex<Option<Worker<Meaning>>>,
+        texts: Vec<String>,
+    ) -> Result<Vec<Vec<Vector>>, ModelFault> {
+        let (name, folder) = self.in_use(wanted)?;
         let threads = self.inner.threads.clone();
         let load = move || Meaning::load(&folder, threads);
         let read = move |model: &mut Meaning| model.read(&texts);
-        ask(&self.inner.meaning, name, load, read).await
+        ask(slot, name, load, read).await
     }
 
     /// Lets `work` use the language model. Once the caller no longer waits, its last argument says so.

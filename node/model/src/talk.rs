@@ -7,7 +7,7 @@ use crate::{
 
 /// Who says something in a conversation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Who {
+pub(crate) enum Who {
     /// The rules of the conversation.
     System,
     /// The one who asks.
@@ -29,16 +29,16 @@ impl Who {
 
 /// Something that was said.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Saying {
+pub(crate) struct Saying {
     /// Who said it.
-    pub who: Who,
+    pub(crate) who: Who,
     /// What.
-    pub text: String,
+    pub(crate) text: String,
 }
 
 impl Saying {
     /// `text` as said by `who`.
-    pub fn new(who: Who, text: impl Into<String>) -> Self {
+    pub(crate) fn new(who: Who, text: impl Into<String>) -> Self {
         Self {
             who,
             text: text.into(),
@@ -48,24 +48,30 @@ impl Saying {
 
 /// Begins and ends what somebody says, in models of the ChatML form.
 const BEGIN: &str = "<|im_start|>";
-pub(crate) const END: &str = "<|im_end|>";
+const END: &str = "<|im_end|>";
 /// A token that was written lately counts this much less, so that a small model does not go in circles.
 const AGAIN: f32 = 1.1;
 /// How many of the last tokens count as lately.
 const LATELY: usize = 64;
 
 impl Language {
+    fn control(&self, name: &str) -> Result<u32, ModelFault> {
+        let token = self.tokens().control(name);
+        token.ok_or_else(|| ModelFault::engine(format!("the model knows no `{name}`")))
+    }
+
+    /// The token that ends what somebody says.
+    pub(crate) fn end(&self) -> Result<u32, ModelFault> {
+        self.control(END)
+    }
+
     /// The tokens of a conversation, up to where the model goes on with `begun`.
     ///
     /// # Errors
     /// [`ModelFault::Engine`] where the model knows no such form.
     pub(crate) fn prompt(&self, said: &[Saying], begun: &str) -> Result<Vec<u32>, ModelFault> {
         let tokens = self.tokens();
-        let control = |name: &str| {
-            let token = tokens.control(name);
-            token.ok_or_else(|| ModelFault::engine(format!("the model knows no `{name}`")))
-        };
-        let (begin, end) = (control(BEGIN)?, control(END)?);
+        let (begin, end) = (self.control(BEGIN)?, self.end()?);
         let mut prompt = Vec::new();
         for Saying { who, text } in said {
             prompt.push(begin);
@@ -78,30 +84,22 @@ impl Language {
         Ok(prompt)
     }
 
-    /// Writes what the model says next, at most `most` tokens; `on_text` gets the text as it is written.
+    /// Adds what the model says next to the tokens of `text`, at most `most`; `on_text` gets it as it is written.
     ///
     /// # Errors
-    /// [`ModelFault::TooLong`], [`ModelFault::Engine`], and [`ModelFault::Stopped`] once `stopped` says so.
-    pub fn write(
+    /// Those of [`Language::next`].
+    pub(crate) fn write(
         &mut self,
-        said: &[Saying],
+        text: &mut Vec<u32>,
         most: usize,
         on_text: &mut dyn FnMut(&str),
         stopped: &dyn Fn() -> bool,
-    ) -> Result<(String, End), ModelFault> {
-        let mut text = self.prompt(said, "")?;
-        let end = self.tokens().control(END);
-        let room = self.most().saturating_sub(text.len()).min(most);
-        if room == 0 {
-            return Err(ModelFault::TooLong {
-                tokens: text.len(),
-                most: self.most(),
-            });
-        }
-        let begun = text.len();
-        let (mut written, mut told) = (String::new(), begun);
+    ) -> Result<End, ModelFault> {
+        let (end, begun) = (self.end()?, text.len());
+        let room = self.room(begun)?.min(most);
+        let mut told = begun;
         for _ in 0..room {
-            let mut scores = self.next(&text, stopped)?;
+            let mut scores = self.next(text, stopped)?;
             let lately = text.get(begun..).unwrap_or_default();
             for token in lately.iter().rev().take(LATELY) {
                 if let Some(score) = scores.get_mut(*token as usize) {
@@ -113,8 +111,8 @@ impl Language {
                 }
             }
             let token = best(&scores);
-            if Some(token) == end {
-                return Ok((written, End::Said));
+            if token == end {
+                return Ok(End::Said);
             }
             text.push(token);
             // A token may end within a character.
@@ -122,9 +120,8 @@ impl Language {
             if let Some(new) = self.tokens().text(new) {
                 told = text.len();
                 on_text(&new);
-                written.push_str(&new);
             }
         }
-        Ok((written, End::Limit))
+        Ok(End::Limit)
     }
 }

@@ -5,7 +5,12 @@ use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 use rten::ThreadPool;
 use serde_json::{Map, Value, json};
 
-use crate::{End, Language, ModelFault, Offer, Saying, Who, convert::convert, files::Files};
+use crate::{
+    Completion, End, Language, ModelFault,
+    convert::convert,
+    files::Files,
+    talk::{Saying, Who},
+};
 
 const WIDTH: usize = 64;
 const INNER: usize = 96;
@@ -113,61 +118,77 @@ fn what_was_read_before_changes_nothing_but_the_time() {
     }
 }
 
-#[test]
-fn likelihoods_are_those_of_one_token_after_the_other() {
-    let (_dir, mut language) = language();
-    let (text, next) = (vec![5, 9, 80], vec![vec![7, 8, 9], vec![], vec![30]]);
-    let found = language.likelihoods(&text, &next, &|| false).unwrap();
-    let mut sum = 0.0;
-    let mut so_far = text.clone();
-    for token in &next[0] {
-        let scores = language.next(&so_far, &|| false).unwrap();
-        sum += crate::language::log_share(&scores, *token);
-        so_far.push(*token);
-    }
-    assert!((found[0] - sum).abs() < 0.05 * sum.abs(), "{found:?} {sum}");
-    assert!(found[1] == 0.0 && found[2] < 0.0);
+fn complete(language: &mut Language, request: &Value) -> Result<(String, Completion), ModelFault> {
+    let mut text = String::new();
+    let completion = language.complete(request, &mut |new| text.push_str(new), &|| false)?;
+    Ok((text, completion))
+}
+
+fn asked(text: &str) -> Value {
+    json!({"messages": [{"role": "user", "content": text}]})
 }
 
 #[test]
-fn parameters_fit_their_schema_whatever_the_model_says() {
+fn json_fits_its_schema_whatever_the_model_says() {
     let (_dir, mut language) = language();
     let schema = json!({"type": "object", "required": ["name", "count", "way", "tags", "where"],
         "properties": {
-            "name": {"type": "string"}, "count": {"type": "integer"}, "ratio": {"type": "number"},
+            "name": {"const": "Bob"}, "count": {"type": "integer", "minimum": 1, "maximum": 99},
             "way": {"enum": ["there", "back"]}, "sure": {"type": "boolean"},
-            "tags": {"type": "array", "items": {"type": "string"}},
+            "tags": {"type": "array", "maxItems": 2, "items": {"type": "string", "maxLength": 5}},
             "where": {"$ref": "#/$defs/place"}},
-        "$defs": {"place": {"type": "object", "required": ["x"],
-            "properties": {"x": {"type": ["null", "number"]}}}}});
-    let offer = Offer {
-        name: "go".into(),
-        description: "Goes somewhere".into(),
-        parameters: schema,
-        examples: Vec::new(),
-    };
-    let given = Map::from_iter([("name".to_owned(), json!("Bob"))]);
-    let written = language.parameters(&offer, "Go home", &given, &|| false);
-    let written = written.unwrap();
-    assert!(
-        written["name"] == "Bob" && written["count"].is_i64(),
-        "{written:?}"
-    );
-    assert!(["there", "back"].contains(&written["way"].as_str().unwrap()));
-    assert!(written["tags"].is_array() && written["where"]["x"].is_number());
+        "$defs": {"place": {"type": "object", "required": ["x"], "properties": {"x": {"type": "boolean"}}}}});
+    for goal in ["Go home", "Stay", "What now?"] {
+        let mut request = asked(goal);
+        request["response_format"] = json!({"json_schema": {"schema": schema}});
+        let (text, completion) = complete(&mut language, &request).unwrap();
+        let written: Value = serde_json::from_str(&text).unwrap();
+        assert!(
+            written["name"] == "Bob" && written["count"].is_i64(),
+            "{text}"
+        );
+        assert!(["there", "back"].contains(&written["way"].as_str().unwrap()));
+        assert!(written["tags"].is_array() && written["where"]["x"].is_boolean());
+        assert_eq!(completion.end, End::Said);
+
+        request["max_tokens"] = json!(3);
+        assert_eq!(complete(&mut language, &request).unwrap().1.end, End::Limit);
+        request["response_format"]["json_schema"]["schema"] = json!({"$ref": "#/nowhere"});
+        assert!(matches!(
+            complete(&mut language, &request),
+            Err(ModelFault::Schema(_))
+        ));
+    }
 }
 
 #[test]
-fn a_reader_stops_when_nobody_waits() {
+fn what_cannot_be_read_whole_is_refused_and_a_reader_stops_when_nobody_waits() {
     let (_dir, mut language) = language();
-    let said = [Saying::new(Who::User, "Hello")];
-    let (text, end) = language.write(&said, 5, &mut |_| {}, &|| false).unwrap();
-    assert!(end == End::Limit || text.len() <= 20);
-    let stopped = language.write(&said, 5, &mut |_| {}, &|| true);
+    let stopped = language.complete(&asked("Hello"), &mut |_| {}, &|| true);
     assert!(matches!(stopped, Err(ModelFault::Stopped)));
-    let long = [Saying::new(Who::User, "x".repeat(9000))];
-    let refused = language.write(&long, 5, &mut |_| {}, &|| false);
+    let refused = complete(&mut language, &asked(&"x".repeat(9000)));
     assert!(matches!(refused, Err(ModelFault::TooLong { .. })));
+    let picture = json!({"messages": [{"role": "user", "content": [{"type": "image_url"}]}]});
+    assert!(matches!(
+        complete(&mut language, &picture),
+        Err(ModelFault::NoText)
+    ));
+}
+
+#[test]
+fn an_answer_that_was_begun_is_read_as_the_model_s_own() {
+    let (_dir, mut language) = language();
+    let mut request = asked("Hello");
+    request["max_tokens"] = json!(1);
+    let fresh = complete(&mut language, &request).unwrap().1.prompt_tokens;
+    request["messages"]
+        .as_array_mut()
+        .unwrap()
+        .push(json!({"role": "assistant", "content": "abc"}));
+    assert_eq!(
+        complete(&mut language, &request).unwrap().1.prompt_tokens,
+        fresh + 3
+    );
 }
 
 #[test]

@@ -14,6 +14,8 @@ pub(crate) struct Tokens {
     known: u32,
     /// Stands for what the model does not know: a space, which keeps apart what a barcode's separator does.
     unknown: u32,
+    /// Tokens that are no text, such as `<|im_end|>`.
+    controls: Vec<u32>,
 }
 
 impl Tokens {
@@ -36,7 +38,10 @@ impl Tokens {
             Ok([space]) if *space < known => *space,
             _ => 0,
         };
+        let controls = file["added_tokens"].as_array().into_iter().flatten();
+        let controls = controls.filter_map(|token| u32::try_from(token["id"].as_u64()?).ok());
         Ok(Self {
+            controls: controls.collect(),
             tokenizer,
             known,
             unknown,
@@ -56,6 +61,22 @@ impl Tokens {
     /// The token of this name, such as `<|im_end|>`.
     pub(crate) fn control(&self, name: &str) -> Option<u32> {
         self.tokenizer.get_token_id(name).ok()
+    }
+
+    /// The bytes of each token of a byte-level vocabulary. Control tokens begin with 0xFF, as grammars expect.
+    pub(crate) fn vocabulary(&self) -> Vec<Vec<u8>> {
+        let bytes = rten_text::models::char_to_byte();
+        let word = |token: u32| {
+            let letters = self
+                .tokenizer
+                .model()
+                .get_token_str(token)
+                .unwrap_or_default();
+            let word = letters.chars().filter_map(|c| bytes.get(&c).copied());
+            let mark = self.controls.contains(&token).then_some(0xff);
+            mark.into_iter().chain(word).collect()
+        };
+        (0..self.known).map(word).collect()
     }
 
     /// The text of `tokens`; `None` where they end within a character.

@@ -218,11 +218,20 @@ impl Mind {
         if let Some(parameters) = self.ordered_schedule(trace) {
             return self.make_schedule(trace, playbook, parameters).await;
         }
-        let Engine::Model(model) = self.engine() else {
+        let Engine::Model(model) = trace.thinker.clone() else {
+            if !trace.attachments.is_empty() {
+                return self.talk_about_files(trace, playbook).await;
+            }
             return self.run_planner(trace, playbook, tools).await;
         };
-        match self.run_model(trace, playbook, tools, model, context).await {
-            Err(Stop::Model(error, _)) if model.fall_back_to_planner => {
+        match self
+            .run_model(trace, playbook, tools, &model, context)
+            .await
+        {
+            // The planner reads no files.
+            Err(Stop::Model(error, _))
+                if model.fall_back_to_planner && trace.attachments.is_empty() =>
+            {
                 trace.hand_over();
                 let mut outcome = self.run_planner(trace, playbook, tools).await?;
                 outcome.fallback = Some(error.to_string());
@@ -248,16 +257,10 @@ impl Mind {
                 .run_conditional(trace, playbook, tools, conditional)
                 .await;
         }
-        let mut parts = parts(&trace.goal);
-        // "I had 12 eggs, 5 broke. How many are left?" is one thing, for whoever understands it.
-        let tells = |part: &Part| part.undone.is_none() && planner::only_tells(&part.goal);
-        if parts.len() > 1 && self.models().name(Use::Meaning).is_some() && parts.iter().any(tells)
-        {
-            parts = vec![Part {
-                goal: trace.goal.clone(),
-                undone: None,
-            }];
-        }
+        let parts = match self.models().name(Use::Meaning) {
+            Some(_) => parts::parts_by_meaning(&trace.goal),
+            None => parts(&trace.goal),
+        };
         if let [only] = parts.as_slice()
             && only.undone.is_none()
         {
@@ -327,8 +330,10 @@ impl Mind {
         if let Some(hint) = hint.as_ref().filter(|_| drafted.plan.steps.is_empty()) {
             drafted.plan.missing = vec![hint.clone()];
         }
-        if drafted.by == By::Talk && self.models().name(Use::Text).is_some() {
-            return self.talk(trace, playbook, goal).await;
+        if drafted.by == By::Talk
+            && let Some(model) = self.assistant()
+        {
+            return self.talk(trace, playbook, &model, goal).await;
         }
         let missing = drafted.plan.missing.len();
         for step in &mut drafted.plan.steps {
@@ -362,20 +367,18 @@ impl Mind {
                 contributed: Vec::new(),
             }));
         }
-        let by_meaning = drafted.by == By::Meaning;
         let mut outcome = self.run_plan(trace, playbook, tools, goal, drafted).await?;
         // What nobody noted may be known to everybody; but a model would make up what is the user's own.
         let looked = outcome
             .calls
             .iter()
             .all(|call| call.tool == planner::RECALL);
-        if by_meaning
-            && looked
+        if looked
             && !outcome.judged.reached
             && !planner::is_personal(goal)
-            && self.models().name(Use::Text).is_some()
+            && let Some(model) = self.assistant()
         {
-            return self.talk(trace, playbook, goal).await;
+            return self.talk(trace, playbook, &model, goal).await;
         }
         // A followed case that failed is not the last word: look around as if nothing were known.
         if !outcome.judged.reached && outcome.case.is_some() {

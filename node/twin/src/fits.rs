@@ -6,15 +6,16 @@ use std::{
     sync::Arc,
 };
 
-use pagi_model::{Kept, Kinds, Offer, Use, Vector};
-use serde_json::{Map, Value};
+use pagi_model::{Kept, Kinds, Use, Vector};
+use serde_json::{Map, Value, json};
+use unicode_segmentation::UnicodeSegmentation;
 
 use crate::{
     error::TwinError,
     mind::Mind,
     planner::{
         Example, Fits, Knowledge, RECALL, ToolInfo, best,
-        filling::{told, told_by_user},
+        filling::{misfits, told, told_by_user},
         is_known, is_question,
         slots::{IN_WORDS, Slots, in_words},
     },
@@ -28,8 +29,14 @@ const TALK: &str = "";
 const DESCRIPTION: f32 = 0.25;
 /// And how much where there are none: a request is much less like a description than like another request.
 const ALONE: f32 = 2.3;
+/// What a tool loses for each address, document or signature that it cannot use or that it lacks.
+const MISFIT: f32 = 0.25;
+/// Of a goal with more sentences, none is looked at by itself.
+const MOST_SENTENCES: usize = 4;
 /// At most so many examples are shown to the language model.
 const MOST_SHOWN: usize = 5;
+/// At most so many tools are shown to it.
+const MOST_CANDIDATES: usize = 3;
 
 /// What is known of the tools' requests and descriptions.
 pub(crate) type Requests = tokio::sync::Mutex<Option<Known>>;
@@ -50,6 +57,23 @@ pub(crate) fn number(of: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     of.hash(&mut hasher);
     hasher.finish()
+}
+
+/// The sentences of a goal, without the text after a colon; none where that is the whole goal, or too many.
+fn sentences(goal: &str) -> Vec<String> {
+    let order = goal.split(": ").next().unwrap_or(goal);
+    let sentences = order.unicode_sentences().map(str::trim);
+    // A greeting is no request.
+    let sentences = sentences.filter(|sentence| sentence.contains(' ') && *sentence != goal.trim());
+    let sentences: Vec<String> = sentences
+        .take(MOST_SENTENCES + 1)
+        .map(str::to_owned)
+        .collect();
+    if sentences.len() > MOST_SENTENCES {
+        Vec::new()
+    } else {
+        sentences
+    }
 }
 
 /// What a tool is, in one text.
@@ -183,20 +207,13 @@ impl Mind {
         Ok((kinds, abouts_mean))
     }
 
-    /// The models that are installed and in use here.
-    #[must_use]
-    pub fn model_names(&self) -> Vec<String> {
-        let uses = [Use::Meaning, Use::Text].into_iter();
-        uses.filter_map(|wanted| self.models().name(wanted))
-            .collect()
-    }
-
-    /// Reads the tools' requests, where a model can, so that the first goal need not wait for that.
+    /// Reads the tools' requests and new notes, where a model can, so that the first goal need not wait for that.
     pub async fn read_ahead(self) {
         let Some(model) = self.models().name(Use::Meaning) else {
             return;
         };
         for twin in self.twins().unwrap_or_default() {
+            self.read_notes_soon(&twin.twin_id);
             let tools = self.catalog(&twin.twin_id).await;
             if let Err(error) = self.learned(model.clone(), &tools).await {
                 tracing::warn!(%error, "the tools' requests were not read");
@@ -236,15 +253,27 @@ impl Mind {
         tools: &[ToolInfo],
     ) -> Result<Option<Fits>, TwinError> {
         let (kinds, abouts) = self.learned(model, tools).await?;
-        let read = self
-            .models()
-            .meaning(vec![in_words(goal, |_| true)])
-            .await?;
-        let Some(wanted) = read.into_iter().flatten().next() else {
+        let whole = in_words(goal, |_| true);
+        let mut texts = sentences(&whole);
+        texts.insert(0, whole);
+        let read = self.models().meaning(texts).await?;
+        let mut read = read
+            .into_iter()
+            .filter_map(|parts| parts.into_iter().next());
+        let Some(wanted) = read.next() else {
             return Ok(None);
         };
-        let scores = kinds.scores(&wanted);
-        let score = |name: &str| scores.get(name).copied().unwrap_or_default();
+        let (scores, slots) = (kinds.scores(&wanted), Slots::parse(goal));
+        let of_sentences: Vec<_> = read.map(|sentence| kinds.scores(&sentence)).collect();
+        // One sentence says what is wanted, and the others what it is about. Small talk has to be in all of them.
+        let score = |name: &str| {
+            let of = |scores: &BTreeMap<&str, f32>| scores.get(name).copied().unwrap_or_default();
+            let pick = if name == TALK { f32::min } else { f32::max };
+            let telling = of_sentences.iter().map(of).reduce(pick);
+            telling.map_or(of(&scores), |telling| {
+                of(&scores).max(f32::midpoint(of(&scores), telling))
+            })
+        };
         let mut fits = Fits {
             tools: BTreeMap::new(),
             talk: score(TALK),
@@ -257,7 +286,8 @@ impl Mind {
                 DESCRIPTION
             };
             let own = score(&tool.name) + part * about.likeness(&wanted);
-            fits.tools.insert(tool.name.clone(), own);
+            let against = MISFIT * misfits(tool, &slots, goal) as f32;
+            fits.tools.insert(tool.name.clone(), own - against);
         }
         // What was noted on a matter speaks for looking there.
         if let Some(twin_id) = twin_id.filter(|_| is_question(goal))
@@ -267,11 +297,49 @@ impl Mind {
         {
             *score += *best as f32;
         }
-        if let Some((tool, _)) = best(goal, &fits, tools) {
+        let Some((tool, score)) = best(goal, &fits, tools) else {
+            return Ok(Some(fits));
+        };
+        if tool.examples.is_empty()
+            && let Some((name, parameters)) = self.chosen_call(goal, &fits, tools).await
+        {
+            fits.tools.insert(name.clone(), score.next_up());
+            fits.parameters = Some((name, parameters));
+        } else {
             let parameters = self.written(goal, &wanted, tool).await;
             fits.parameters = parameters.map(|parameters| (tool.name.clone(), parameters));
         }
         Ok(Some(fits))
+    }
+
+    /// The call that a model makes of the best tools, where it was taught to choose. A description alone tells
+    /// tools apart badly.
+    async fn chosen_call(
+        &self,
+        goal: &str,
+        fits: &Fits,
+        tools: &[ToolInfo],
+    ) -> Option<(String, Value)> {
+        let model = self.assistant();
+        let model = model.filter(|model| model.known().is_some_and(|known| known.calls_tools))?;
+        let score = |tool: &ToolInfo| fits.tools.get(&tool.name).copied().unwrap_or_default();
+        let mut candidates: Vec<&ToolInfo> = tools
+            .iter()
+            .filter(|tool| tool.examples.is_empty())
+            .collect();
+        candidates.sort_by(|a, b| score(b).total_cmp(&score(a)));
+        candidates.truncate(MOST_CANDIDATES);
+        let offered: Vec<ToolInfo> = candidates
+            .iter()
+            .map(|tool| offer(tool, Vec::new()))
+            .collect();
+        let asked = [json!({"role": "user", "content": goal})];
+        let turn = model.turn(&asked, &offered, &mut |_| {}).await;
+        let turn = turn
+            .inspect_err(|error| tracing::warn!(%error, "the tool is chosen by its description"));
+        let call = turn.ok()?.calls.into_iter().next()?;
+        let parameters: Map<String, Value> = serde_json::from_str(&call.arguments).ok()?;
+        are_told(goal, &parameters).then(|| (call.name, parameters.into()))
     }
 
     /// The examples of `tool` whose parameters are told and that are most like a goal, the likest last.
@@ -299,23 +367,20 @@ impl Mind {
         if told.is_all {
             return Some(told.parameters.into());
         }
-        self.models().name(Use::Text)?;
+        let model = self.assistant()?;
         let examples = self.likest(tool, meaning).await;
         let (offer, shown) = (offer(tool, examples), told.shown);
         let request = in_words(goal, |slot| told.slots.contains(slot));
-        let written = self
-            .models()
-            .text(move |language, stopped| language.parameters(&offer, &request, &shown, stopped));
-        match written.await {
-            Ok(parameters)
-                if !are_told(goal, &parameters) || is_copied(&parameters, goal, tool) =>
+        match model.parameters(&offer, &request, &shown).await {
+            Ok(Some(mut parameters))
+                if are_told(goal, &parameters) && !is_copied(&parameters, goal, tool) =>
             {
-                tracing::debug!(?parameters, "the model made figures up, or left some out");
-                None
-            }
-            Ok(mut parameters) => {
                 parameters.extend(told.parameters);
                 Some(parameters.into())
+            }
+            Ok(parameters) => {
+                tracing::debug!(?parameters, "the model made figures up, or left some out");
+                None
             }
             Err(error) => {
                 tracing::warn!(%error, "parameters are taken from the goal's words");
@@ -343,7 +408,11 @@ fn are_told(goal: &str, written: &Map<String, Value>) -> bool {
     );
     let is_sum = written.contains_key("expression");
     let small = |figure: &f64| is_sum && (UNITS.contains(figure) || *figure <= 10.0);
-    let known = |figure: &f64| said.contains(figure) || said.contains(&(figure * 100.0));
+    let known = |figure: &f64| {
+        [1.0, 10.0, 100.0]
+            .iter()
+            .any(|scale| said.contains(&(figure * scale)))
+    };
     used.iter().all(|figure| known(figure) || small(figure))
         && (!is_sum || said.iter().all(|figure| used.contains(figure)))
         // "Half of 8" needs a figure that nobody says.
@@ -370,7 +439,7 @@ fn is_copied(written: &Map<String, Value>, goal: &str, tool: &ToolInfo) -> bool 
 }
 
 /// A tool as the language model is shown it.
-fn offer(tool: &ToolInfo, examples: Vec<&Example>) -> Offer {
+fn offer(tool: &ToolInfo, examples: Vec<&Example>) -> ToolInfo {
     let mut parameters = tool.parameters.clone();
     if let Some(parameters) = parameters.as_object_mut() {
         let told = told_by_user(tool);
@@ -389,9 +458,13 @@ fn offer(tool: &ToolInfo, examples: Vec<&Example>) -> Offer {
                 *value = shown.clone();
             }
         }
-        Some((request, parameters))
+        Some(Example {
+            request,
+            parameters: Some(parameters),
+        })
     });
-    Offer {
+    ToolInfo {
+        read_only: tool.read_only,
         name: tool.name.clone(),
         description: tool.description.clone(),
         parameters,

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     path::PathBuf,
-    sync::{Arc, Mutex, OnceLock, PoisonError, atomic::AtomicUsize},
+    sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, atomic::AtomicUsize},
 };
 
 use cid::Cid;
@@ -33,7 +33,7 @@ const RESEARCHING_AT_ONCE: usize = 2;
 
 /// How a mind is set up.
 pub struct MindConfig {
-    /// The engine goals go to.
+    /// The engine goals go to at first.
     pub engine: Engine,
     /// The node's own ethics rules; the playbook's are added to them.
     pub ethics: EthicsConfig,
@@ -60,6 +60,8 @@ pub(crate) struct Inner {
     pub(crate) collective: Arc<dyn Collective>,
     pub(crate) courier: Arc<dyn Courier>,
     pub(crate) config: MindConfig,
+    /// The engine goals go to now.
+    pub(crate) engine: RwLock<Engine>,
     /// The gate compiled for the playbook head it was compiled for: a cache, nothing more.
     gate: Mutex<Option<(Cid, Arc<EthicsGate>)>>,
     /// Held from reading a twin's state to writing it back, so that no patch is lost.
@@ -116,6 +118,7 @@ impl Mind {
             tools,
             collective,
             courier,
+            engine: RwLock::new(config.engine.clone()),
             config,
             gate,
             patching,
@@ -144,12 +147,6 @@ impl Mind {
     /// Says whom to ask how far a DID is believed. Until then nobody is; the first one named counts.
     pub fn believes(&self, reputation: Arc<dyn Reputation>) {
         let _ = self.inner.reputation.set(reputation);
-    }
-
-    /// The engine goals go to.
-    #[must_use]
-    pub fn engine(&self) -> &Engine {
-        &self.inner.config.engine
     }
 
     /// The models that run here.

@@ -2,17 +2,19 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use pagi_model::{Kept, TextIndex, Use};
+use pagi_model::{Kept, TextIndex};
 use pagi_store::MemoryEntry;
 
 use crate::{error::TwinError, fits::number, lexical::term_set, memory, mind::Mind, planner};
 
-/// So many texts are read before a search; the rest after it.
-const READ_FIRST: usize = 100;
-/// So many are read at a time after that.
-const READ_AT_ONCE: usize = 32;
+/// Of the notes that were there before the model, so many are read before a search; the rest in the background.
+const READ_FIRST: usize = 32;
+/// Of those that came since, a search waits for so many: a note that was just told must be found.
+const MAX_AWAITED: usize = 2_000;
+/// So many are read at a time in the background.
+const READ_AT_ONCE: usize = 64;
 /// A text that fits less has nothing to do with what is looked for.
-const FITS: f32 = 0.3;
+const FITS: f32 = 0.25;
 
 /// The notes of the twins whose memory was searched.
 pub(crate) type AllNotes = tokio::sync::Mutex<BTreeMap<String, Notes>>;
@@ -24,6 +26,10 @@ pub(crate) struct Notes {
     index: TextIndex,
     /// The number of the newest entry that was looked at.
     newest: u64,
+    /// The number of the newest entry when the index was made.
+    backlog_end: u64,
+    /// A task reads them in the background.
+    is_being_read: bool,
     /// Notes that the model has not read yet, newest first.
     unread: VecDeque<(u64, String)>,
     kept: Kept,
@@ -38,10 +44,13 @@ impl Notes {
             model,
             index: TextIndex::default(),
             newest: 0,
+            backlog_end: 0,
+            is_being_read: false,
             unread: VecDeque::new(),
             kept,
         };
         notes.look(mind, twin_id)?;
+        notes.backlog_end = notes.newest;
         notes.unread.retain(|(number, _)| {
             let meaning = known.remove(number);
             meaning.is_none_or(|meaning| {
@@ -68,17 +77,19 @@ impl Notes {
 
     /// Reads up to `most` notes for what they mean.
     async fn read(&mut self, mind: &Mind, most: usize) -> Result<(), TwinError> {
-        let next: Vec<(u64, String)> = (0..most).map_while(|_| self.unread.pop_front()).collect();
+        // They stay unread until they are read: a goal that waits here may be stopped.
+        let next: Vec<(u64, String)> = self.unread.iter().take(most).cloned().collect();
         if next.is_empty() {
             return Ok(());
         }
         let texts = next.iter().map(|(_, text)| text.clone()).collect();
-        let read = mind.models().meaning(texts).await?;
+        let read = mind.models().meaning_of_notes(texts).await?;
         for ((number, _), meaning) in next.into_iter().zip(read) {
             if let Err(error) = self.kept.add(number, &meaning) {
                 tracing::warn!(%error, "what notes mean was not kept; they are read again");
             }
             self.index.means(number, meaning);
+            self.unread.pop_front();
         }
         Ok(())
     }
@@ -100,10 +111,10 @@ impl Mind {
         query: &str,
         most: usize,
     ) -> Result<Option<Vec<(MemoryEntry, f64)>>, TwinError> {
-        let Some(model) = self.models().name(Use::Meaning) else {
+        let Some(model) = self.models().name_for_notes() else {
             return Ok(None);
         };
-        let meaning = match self.models().meaning(vec![query.to_owned()]).await {
+        let meaning = match self.models().meaning_of_notes(vec![query.to_owned()]).await {
             Ok(read) => read.into_iter().flatten().next(),
             Err(error) => {
                 tracing::warn!(%error, "notes are searched by their words alone");
@@ -111,20 +122,15 @@ impl Mind {
             }
         };
         let mut all = self.inner.notes.lock().await;
-        let known = all.remove(twin_id).filter(|notes| notes.model == model);
-        let mut notes = match known {
-            Some(notes) => notes,
-            None => Notes::open(self, twin_id, model)?,
-        };
-        notes.look(self, twin_id)?;
-        notes.read(self, READ_FIRST).await?;
+        let notes = self.notes_of(&mut all, twin_id, model)?;
+        let fresh = notes
+            .unread
+            .iter()
+            .take_while(|(number, _)| *number > notes.backlog_end);
+        let awaited = fresh.take(MAX_AWAITED).count().max(READ_FIRST);
+        notes.read(self, awaited).await?;
         let found = notes.index.search(&words(query), meaning.as_ref(), most);
-        let has_more = !notes.unread.is_empty();
-        all.insert(twin_id.to_owned(), notes);
         drop(all);
-        if has_more {
-            tokio::spawn(self.clone().read_rest(twin_id.to_owned()));
-        }
         let mut entries = Vec::new();
         for found in found.into_iter().filter(|found| found.score >= FITS) {
             // Old ones make room for new ones.
@@ -135,6 +141,39 @@ impl Mind {
         Ok(Some(entries))
     }
 
+    /// A twin's notes as `model` reads them, up to the newest. What is unread is read in the background.
+    fn notes_of<'a>(
+        &self,
+        all: &'a mut BTreeMap<String, Notes>,
+        twin_id: &str,
+        model: String,
+    ) -> Result<&'a mut Notes, TwinError> {
+        let notes = match all.remove(twin_id).filter(|notes| notes.model == model) {
+            Some(notes) => notes,
+            None => Notes::open(self, twin_id, model)?,
+        };
+        let notes = all.entry(twin_id.to_owned()).or_insert(notes);
+        notes.look(self, twin_id)?;
+        if !notes.unread.is_empty() && !std::mem::replace(&mut notes.is_being_read, true) {
+            tokio::spawn(self.clone().read_rest(twin_id.to_owned()));
+        }
+        Ok(notes)
+    }
+
+    /// Has a twin's new notes read in the background, where a model can.
+    pub(crate) fn read_notes_soon(&self, twin_id: &str) {
+        let Some(model) = self.models().name_for_notes() else {
+            return;
+        };
+        let (mind, twin_id) = (self.clone(), twin_id.to_owned());
+        tokio::spawn(async move {
+            let mut all = mind.inner.notes.lock().await;
+            if let Err(error) = mind.notes_of(&mut all, &twin_id, model) {
+                tracing::warn!(%error, "notes were not read");
+            }
+        });
+    }
+
     /// Reads the notes that no search has waited for.
     async fn read_rest(self, twin_id: String) {
         loop {
@@ -142,11 +181,15 @@ impl Mind {
             let Some(notes) = all.get_mut(&twin_id) else {
                 return;
             };
-            if notes.unread.is_empty() {
+            // Vectors of another model do not belong in this index; the next search makes a new one.
+            let is_current = self.models().name_for_notes().as_ref() == Some(&notes.model);
+            if notes.unread.is_empty() || !is_current {
+                notes.is_being_read = false;
                 return;
             }
             if let Err(error) = notes.read(&self, READ_AT_ONCE).await {
                 tracing::warn!(%error, "notes were not read");
+                notes.is_being_read = false;
                 return;
             }
         }

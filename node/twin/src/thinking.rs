@@ -1,6 +1,8 @@
 //! Context, plan and inference by themselves, as the control API asks for them.
 
-use pagi_api::goal::{BuildContext, BuiltContext, InferRequest, InferResponse, Plan, PlanRequest};
+use pagi_api::goal::{
+    BuildContext, BuiltContext, InferRequest, InferResponse, Plan, PlanRequest, SuggestedCall,
+};
 use pagi_messages::EventType;
 use pagi_playbook::Playbook;
 use pagi_policy::Subject;
@@ -8,18 +10,21 @@ use pagi_store::Role;
 use serde_json::json;
 
 use crate::{
+    attachments,
     context::{self, Material, Told},
     conversation::opening,
     error::TwinError,
     guest::Guest,
-    inference::Engine,
+    inference::{ChatModel, ModelError, Question},
     lexical::{Bm25, term_set},
     memory,
     mind::{Mind, event_now, known_cases},
-    planner::{self, Knowledge, filling::with_own_did, parts},
+    planner::{self, Knowledge, ToolInfo, filling::with_own_did, parts},
     twins::{check_goal, elapsed_ms},
 };
 
+/// The name of the engine that needs no model.
+const PLANNER: &str = "planner";
 /// The last questions and answers, which a context tells as they were, and the goal after them.
 const LATELY: usize = 7;
 
@@ -206,7 +211,7 @@ impl Mind {
 
     /// Asks the inference gateway.
     ///
-    /// A model answers as it will. The planner, which writes no prose, answers with the parts of the
+    /// A language model answers as it will. Without one the planner, which writes no prose, answers with the parts of the
     /// context that fit the input best, and the calls it would make.
     ///
     /// # Errors
@@ -219,53 +224,97 @@ impl Mind {
         self.judge_alone(twin_id, Subject::Goal(&request.input))
             .await?;
         let start = std::time::Instant::now();
+        let model = self.language_model();
+        let name = model.as_ref().map_or(PLANNER, ChatModel::name);
         let event = event_now(
             EventType::InferenceRequested,
             "inference",
-            json!({"model": self.engine().name(), "input_bytes": request.input.len()}),
+            json!({"model": name, "input_bytes": request.input.len()}),
         )
         .about_twin(&request.twin_id);
         self.store()
             .append_event(event)
             .await
             .map_err(TwinError::from)?;
-        let (output, model, fallback) = match self.engine() {
-            Engine::Planner => (self.extract(&request).await?, "planner".to_owned(), None),
-            Engine::Model(model) => {
-                let founding = self.inner.collective.playbook();
-                let founding = founding.state.founding_settings();
-                let founding = Playbook::from_document(founding).unwrap_or_default();
-                let context = request.context.as_deref().unwrap_or_default();
-                let system = founding.instructions.system_prompt;
-                let messages = opening(&system, context, &request.input);
-                match model.turn(&messages, &[], &mut |_| {}).await {
-                    Ok(turn) => (turn.text, model.name().to_owned(), None),
-                    Err(error) if model.fall_back_to_planner => (
-                        self.extract(&request).await?,
-                        "planner".into(),
-                        Some(error.to_string()),
-                    ),
-                    Err(error) => return Err(error.into()),
-                }
-            }
+        let by_planner = async |fallback| {
+            Ok::<_, TwinError>(InferResponse {
+                output: self.extract(&request).await?,
+                model: PLANNER.to_owned(),
+                fallback,
+                ..InferResponse::default()
+            })
         };
-        self.judge_alone(twin_id, Subject::Output(&output)).await?;
-        let duration_ms = elapsed_ms(start);
+        let mut answer = match &model {
+            None => by_planner(None).await?,
+            Some(model) => match self.infer_with(model, &request).await {
+                Ok(answer) => answer,
+                Err(error) if model.fall_back_to_planner => {
+                    by_planner(Some(error.to_string())).await?
+                }
+                Err(error) => return Err(error.into()),
+            },
+        };
+        self.judge_alone(twin_id, Subject::Output(&answer.output))
+            .await?;
+        for call in &answer.calls {
+            self.judge_call(twin_id, &call.name, &call.parameters)
+                .await?;
+        }
+        answer.duration_ms = elapsed_ms(start);
         let event = event_now(
             EventType::InferenceCompleted,
             "inference",
-            json!({"model": model, "output_bytes": output.len(), "duration_ms": duration_ms}),
+            json!({"model": answer.model, "output_bytes": answer.output.len(),
+                "duration_ms": answer.duration_ms}),
         )
         .about_twin(&request.twin_id);
         self.store()
             .append_event(event)
             .await
             .map_err(TwinError::from)?;
+        Ok(answer)
+    }
+
+    async fn infer_with(
+        &self,
+        model: &ChatModel,
+        request: &InferRequest,
+    ) -> Result<InferResponse, ModelError> {
+        let founding = self.inner.collective.playbook();
+        let founding =
+            Playbook::from_document(founding.state.founding_settings()).unwrap_or_default();
+        // A small model has its own instructions for calls, and others beside them lead it astray.
+        let system = match model.is_small() && !request.tools.is_empty() {
+            true => String::new(),
+            false => founding.instructions.system_prompt,
+        };
+        let context = request.context.as_deref().unwrap_or_default();
+        let tools = request.tools.iter().map(|tool| ToolInfo {
+            name: tool.name.clone(),
+            description: tool.description.clone(),
+            parameters: tool.parameters.clone(),
+            read_only: true,
+            examples: Vec::new(),
+        });
+        let question = Question {
+            messages: &opening(&system, context, attachments::message(&request.input, &[])),
+            tools: &tools.collect::<Vec<_>>(),
+            schema: None,
+            max_tokens: request.max_tokens,
+        };
+        let turn = model.ask(question, &mut |_| {}).await?;
+        let calls = turn.calls.into_iter().map(|call| SuggestedCall {
+            parameters: serde_json::from_str(&call.arguments).unwrap_or(call.arguments.into()),
+            name: call.name,
+        });
         Ok(InferResponse {
-            output,
-            model,
-            fallback,
-            duration_ms,
+            output: turn.text,
+            model: model.name().to_owned(),
+            calls: calls.collect(),
+            incomplete: turn.broken.map(|why| why.to_string()),
+            usage: turn.usage,
+            first_token_ms: turn.first_token.map(|time| time.as_millis() as u64),
+            ..InferResponse::default()
         })
     }
 

@@ -5,8 +5,8 @@ use std::time::Instant;
 use pagi_api::{
     approvals::{Approval, Origin},
     goal::{
-        BuildContext, GoalRequest, GoalStatus, Interaction, Plan, Progress, ProgressSink, Step,
-        StepKind, StepStatus,
+        Attachment, BuildContext, GoalRequest, GoalStatus, Interaction, Plan, Progress,
+        ProgressSink, Step, StepKind, StepStatus,
     },
     now_text,
     schedules::Budget,
@@ -58,6 +58,10 @@ pub(crate) struct Trace {
     mind: Mind,
     pub(crate) twin: TwinRecord,
     pub(crate) goal: String,
+    /// Files that came with it.
+    pub(crate) attachments: Vec<Attachment>,
+    /// The engine that it goes to, whatever the node is set to meanwhile.
+    pub(crate) thinker: Engine,
     /// For whom it runs, if not for the node's user.
     pub(crate) guest: Option<Guest>,
     pub(crate) origin: Origin,
@@ -103,6 +107,7 @@ impl Trace {
             origin,
             attended,
             budget,
+            attachments,
         } = request;
         let unkept = is_not_to_be_kept(&goal);
         let shown = if unkept { NOT_KEPT } else { &goal };
@@ -124,6 +129,7 @@ impl Trace {
             )),
         };
         mind.store().write(batch).await?;
+        let thinker = mind.engine();
         Ok(Self {
             mind: mind.clone(),
             awaited: None,
@@ -139,7 +145,9 @@ impl Trace {
             goal,
             guest,
             progress,
-            engine: mind.engine().name().to_owned(),
+            engine: thinker.name().to_owned(),
+            thinker,
+            attachments,
             fallback: None,
             case: None,
             failed_case: None,
@@ -275,7 +283,7 @@ impl Trace {
             goal: self.goal.clone(),
         };
         let guest = self.guest.as_ref();
-        let for_model = matches!(self.mind.engine(), Engine::Model(_));
+        let for_model = matches!(self.thinker, Engine::Model(_));
         let (built, told) = self
             .mind
             .context_for(request, true, guest, for_model)
@@ -420,18 +428,28 @@ impl Trace {
         prompt_tokens: u64,
         start: Instant,
     ) -> Result<(), TwinError> {
-        let tokens = prompt_tokens + crate::context::tokens(&turn.message().to_string()) as u64;
+        let tokens = match turn.usage {
+            Some(usage) => usage
+                .prompt_tokens
+                .saturating_add(usage.completion_tokens)
+                .min(u32::MAX.into()),
+            None => prompt_tokens + crate::context::tokens(&turn.message().to_string()) as u64,
+        };
         self.tokens += tokens;
         let calls: Vec<&str> = turn.calls.iter().map(|call| call.name.as_str()).collect();
-        let detail = if calls.is_empty() {
+        let mut detail = if calls.is_empty() {
             format!("answered with {} characters", turn.text.chars().count())
         } else {
             format!("asks for {}", calls.join(", "))
         };
+        if !turn.sources.is_empty() {
+            detail.push_str(&format!(", by {}", turn.sources.join(", then by ")));
+        }
         let event = event_now(
             EventType::InferenceCompleted,
             "inference",
-            json!({"model": model, "calls": calls, "tokens": tokens, "duration_ms": since(start)}),
+            json!({"model": model, "calls": calls, "tokens": tokens, "duration_ms": since(start),
+                "first_token_ms": turn.first_token.map(|time| time.as_millis() as u64)}),
         )
         .about_twin(&self.twin.twin_id);
         self.mind.record_usage(event, model, tokens).await?;

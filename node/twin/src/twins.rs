@@ -20,8 +20,10 @@ use crate::{
     planner::orders::asks_for_all,
 };
 
-/// Longest memory entry or goal, bytes.
+/// Longest memory entry, bytes.
 pub const MAX_TEXT_BYTES: usize = 64 * 1024;
+/// Longest goal, bytes: some 60,000 tokens of English.
+pub const MAX_GOAL_BYTES: usize = 256 * 1024;
 /// Memory entries a search or context looks at: the newest, and as many notes from before them.
 const SEARCHED_MEMORIES: usize = 5_000;
 /// Entries among which those notes are looked for.
@@ -159,6 +161,7 @@ impl Mind {
         }
         let batch = remember(Batch::new(), twin_id, role, &entry.content);
         let outcome = self.store().write(batch).await?;
+        self.read_notes_soon(twin_id);
         outcome
             .memories
             .into_iter()
@@ -204,16 +207,22 @@ impl Mind {
         limit: usize,
     ) -> Result<Vec<Memory>, TwinError> {
         self.require(twin_id)?;
+        // The goal that asks was itself remembered a moment ago: it is no finding.
+        let asks = |entry: &MemoryEntry| entry.is_goal && entry.content.contains(query);
         if !asks_for_all(query)
-            && let Some(found) = self
+            && let Some(mut found) = self
                 .notes_like(twin_id, query, limit.saturating_mul(4))
                 .await?
         {
+            let newest = self
+                .store()
+                .memories(twin_id, Some(1), true)?
+                .pop()
+                .filter(asks);
+            found.retain(|(entry, _)| Some(entry.seq) != newest.as_ref().map(|newest| newest.seq));
             return Ok(scored(memory::once(found, query, limit)));
         }
         let mut entries = self.searched(twin_id)?;
-        // The goal that asks was itself remembered a moment ago: it is no finding.
-        let asks = |entry: &MemoryEntry| entry.is_goal && entry.content.contains(query);
         if entries.first().is_some_and(asks) {
             entries.remove(0);
         }
@@ -303,9 +312,9 @@ pub(crate) fn check_goal(goal: &str) -> Result<(), TwinError> {
             "the goal is empty: say what to reach".to_owned(),
         ));
     }
-    if goal.len() > MAX_TEXT_BYTES {
+    if goal.len() > MAX_GOAL_BYTES {
         return Err(TwinError::Invalid(format!(
-            "the goal has {} bytes; at most {MAX_TEXT_BYTES} are allowed",
+            "the goal has {} bytes; at most {MAX_GOAL_BYTES} are allowed",
             goal.len()
         )));
     }

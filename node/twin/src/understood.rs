@@ -14,8 +14,8 @@ use crate::{
 
 /// The answer where there was only memory to look into, and nothing fitting in it.
 pub(crate) const NOT_NOTED: &str = "I cannot do this: nothing that this twin was told answers it, and none of its \
-    tools fits it. Tell it (\"Remember that …\"), register a tool (`pagi tool register`), or configure a \
-    language model (PAGI_LLM_URL and PAGI_LLM_MODEL).";
+    tools fits it. Tell it (\"Remember that …\"), register a tool (`pagi tool register`), or get a \
+    language model (`pagi model list`).";
 
 /// What came of a plan that was made by what the goal means: its tools are those the goal is about.
 pub(crate) fn understood(goal: &str, drafted: Drafted, calls: Vec<Call>) -> Outcome {

@@ -10,12 +10,16 @@ pub enum Request {
     Admission,
     /// The block with a CID; the body is the CID's bytes. Answered by the block, or by nothing.
     Block,
+    /// The number that the asking node drew at its start, 16 bytes: `pagi_membership::Copies`.
+    Instance,
     /// Takes a packed DIDComm message. Answered by a receipt, or by why there is none.
     Message,
     /// Whether the node keeps mail for twins of others: `yes` or `no`.
     MailOffer,
     /// Where mail for a DID is kept. Answered by that DID's lease as JSON, or `null`.
     MailPlace,
+    /// The use of a language model, or the files of one: `pagi_lending::wire`.
+    Model,
     /// The notices the node holds, as DAG-CBOR.
     Notices,
     /// Who else is in the swarm: `pagi_hive::roll`.
@@ -31,12 +35,14 @@ pub enum Request {
 }
 
 impl Request {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 13] = [
         Self::Admission,
         Self::Block,
+        Self::Instance,
         Self::Message,
         Self::MailOffer,
         Self::MailPlace,
+        Self::Model,
         Self::Notices,
         Self::Roll,
         Self::StatusLists,
@@ -49,9 +55,11 @@ impl Request {
         match self {
             Self::Admission => "pagi-gate/1\0",
             Self::Block => "pagi-block/1\0",
+            Self::Instance => "pagi-instance/1\0",
             Self::Message => "pagi-didcomm/1\0",
             Self::MailOffer => "pagi-mail-offer/1\0",
             Self::MailPlace => "pagi-mail-where/1\0",
+            Self::Model => "pagi-model/1\0",
             Self::Notices => "pagi-notices/1\0",
             Self::Roll => "pagi-roll/1\0",
             Self::StatusLists => "pagi-status-lists/1\0",

@@ -253,6 +253,12 @@ pub const TARGETS: &[Target] = &[
         credentials::seeds,
         credentials::check,
     ),
+    target(
+        "lending",
+        "requests for a peer's model, and their replies",
+        transport::lending_seeds,
+        transport::lending,
+    ),
     target("event", "event envelopes", api::event_seeds, api::event),
     target(
         "rest-body",

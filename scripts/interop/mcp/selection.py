@@ -49,7 +49,7 @@ def main():
         node = Host(swarm, "node", env={"PAGI_LLM_URL": model(requests), "PAGI_LLM_MODEL": "stand-in"})
         swarm.start()
         if args.meaning:
-            node.pagi("model", "pull", "all-minilm-l6-v2")
+            node.pagi("model", "pull", "--yes", "all-minilm-l6-v2")
         total = sum(len(node.add(server)) for server in SERVERS)
         listed = node.get("/tools")
         if args.dump:

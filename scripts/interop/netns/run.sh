@@ -3,11 +3,11 @@
 # multicast, loss and delay, a partition. All of it lives in network namespaces inside a namespace of
 # its own, so nothing leaves this machine, nothing of it is changed, and all is gone at the end.
 #
-#   scripts/interop/netns/run.sh [relay|punch|cut|lans|lans_relayed|upnp|mdns|loss|partition]...
+#   scripts/interop/netns/run.sh [relay|punch|cut|lans|lans_relayed|upnp|mdns|loss|partition|lending|lending_relayed]...
 #
 # The first three run the network room alone, by its example program; the others run `pagi`. Default:
 # all. Each ends with one line; those of `pagi` must end in one swarm: every node knows the same twins
-# and has the same playbook head and Master Orchestrator.
+# and has the same playbook head and Master Orchestrator. The last two must end in one whole answer.
 # Needs root, iproute2, jq and python3, and nftables where there are routers; says SKIP (of all) or
 # `skip` (of a scenario) and succeeds where something is missing.
 # PAGI and REACH name the binaries when they are not to be built.
@@ -49,11 +49,11 @@ ip link set lo up
 . "$here/lib.sh"
 . "$here/scenarios.sh"
 
-[ $# -gt 0 ] || set -- relay punch cut lans lans_relayed upnp mdns loss partition
+[ $# -gt 0 ] || set -- relay punch cut lans lans_relayed upnp mdns loss partition lending lending_relayed
 failed=0
 for name in "$@"; do
   case $name in
-    relay | punch | lans | lans_relayed | upnp)
+    relay | punch | lans | lans_relayed | upnp | lending | lending_relayed)
       if ! command -v nft >/dev/null; then
         echo "skip $name: its routers need nft (Debian: nftables)"
         continue

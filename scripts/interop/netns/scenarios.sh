@@ -247,3 +247,46 @@ scenario_cut() {
   ip link set c2-eth0 master lan0
   until_ok 90 "they are together again" status_is c1 '.stats.connected == 1'
 }
+
+# lending COMMAND...: a laptop borrows the model of two machines, all three behind routers of their own; COMMAND
+# ends the first of them in the middle of an answer. MODEL names the folder of an installed model to lend instead
+# of a stand-in for Ollama.
+lending() {
+  bridge wan0
+  host relay wan0 203.0.113.10/24
+  pagi_node relay relay /ip4/203.0.113.10/tcp/4011 --no-mdns --relay-server
+  local boot name number=0 model=${MODEL:-stand-in}
+  boot=$(address_of relay)
+  for name in laptop spare desk; do
+    number=$((number + 1))
+    bridge "lan$number"
+    router "nat$number" wan0 "203.0.113.$number/24" "lan$number" "192.168.$number.1/24"
+    host "$name" "lan$number" "192.168.$number.11/24" "192.168.$number.1"
+    pagi_node "$name" "$name" /ip4/0.0.0.0/tcp/4011 --no-mdns --bootstrap "$boot"
+    twin "$name" >/dev/null
+  done
+  echo "${pids[-1]}" >"$work/desk.pid"
+  for name in desk spare; do
+    if [ -n "${MODEL:-}" ]; then
+      mkdir -p "$work/$name/models" && ln -s "$MODEL" "$work/$name/models/"
+    else
+      ip netns exec "$name" python3 "$here/lending.py" serve 2>"$work/$name-model.log" &
+      pids+=($!)
+      pagi "$name" model use "$model" --url http://127.0.0.1:11434 >/dev/null
+    fi
+    pagi "$name" model lend "$(did_of laptop)" >/dev/null
+    until_ok 90 "the laptop has a connection with $name" connected laptop "$name"
+  done
+  pagi laptop model use "$(basename "$model")" --peer "$(did_of desk)" --peer "$(did_of spare)" >/dev/null
+  python3 "$here/lending.py" measure "$work/laptop" "$work/desk" "$@" >"$summary"
+}
+
+# The lender's process is killed.
+scenario_lending() {
+  NAT_KIND= lending sh -c "kill -9 \$(cat $work/desk.pid)"
+}
+
+# Everything goes through the relay, and the lender's cable is pulled: nothing says that it is gone.
+scenario_lending_relayed() {
+  NAT_KIND=fully-random lending ip link set desk-eth0 down
+}

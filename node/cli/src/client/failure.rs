@@ -28,7 +28,10 @@ pub(super) fn unix_failure(path: &Path, error: &io::Error) -> CliError {
             } else {
                 "nobody listens at"
             };
-            CliError::new(format!("the node is not running: {why} {place}"), START)
+            CliError {
+                is_node_down: true,
+                ..CliError::new(format!("the node is not running: {why} {place}"), START)
+            }
         }
         io::ErrorKind::PermissionDenied => CliError::new(
             format!("the socket {place} belongs to another user"),

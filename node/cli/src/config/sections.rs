@@ -212,6 +212,10 @@ pub struct InferenceSection {
     pub url: String,
     /// The model's name.
     pub model: String,
+    /// DIDs of the nodes whose model is used, where there is no `url`.
+    pub peers: Vec<String>,
+    /// DIDs of the nodes that may use this node's model.
+    pub lend_to: Vec<String>,
     /// Seconds for one answer.
     pub timeout_s: u64,
     /// Turns with tool calls for one goal.
@@ -225,6 +229,8 @@ impl Default for InferenceSection {
         Self {
             url: String::new(),
             model: String::new(),
+            peers: Vec::new(),
+            lend_to: Vec::new(),
             timeout_s: 120,
             max_turns: 8,
             fallback: Fallback::None,

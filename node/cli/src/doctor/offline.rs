@@ -30,7 +30,11 @@ fn configuration(dir: &Path) -> Vec<Check> {
         Err(error) => return vec![Check::fail(NAME, error.cause, error.next)],
     };
     let mut checks = vec![Check::ok(NAME, dir.join(FILE).display().to_string())];
-    if let Err(error) = config.engine(None) {
+    if let Err(error) = config
+        .engine(None)
+        .and(config.lenders())
+        .and(config.borrowers())
+    {
         checks.push(Check::fail("inference", error.cause, error.next));
     }
     let folder = &config.plugins.dir;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use pagi_api::{
     membership::Membership,
+    models::ModelsView,
     swarm::{MoView, NodeInfo, PlaybookCheck},
     tools::Plugin,
 };
@@ -33,6 +34,7 @@ pub(super) async fn checks(client: &Client) -> Vec<Check> {
         listening(&node.listen),
         peers(node.peers, !node.bootstrap.is_empty()),
     ];
+    checks.extend(node.copy_seen_by.as_deref().map(copy));
     checks.push(match get(client, "/swarm/members").await {
         Ok(membership) => swarm(&membership),
         Err(error) => Check::fail("swarm", error.cause, error.next),
@@ -62,6 +64,9 @@ pub(super) async fn checks(client: &Client) -> Vec<Check> {
         ))
     }));
     checks.push(inference(&node.inference).await);
+    if let Ok(models) = get(client, "/models").await {
+        checks.extend(lenders(&models));
+    }
     checks
 }
 
@@ -108,6 +113,16 @@ fn clock(difference: Option<String>) -> Check {
         None => Check::ok(NAME, "no other node's differs from this machine's"),
         Some(difference) => Check::fail(NAME, difference, SET_THE_CLOCK),
     }
+}
+
+fn copy(witness: &str) -> Check {
+    Check::fail(
+        "identity",
+        format!(
+            "another node runs with the same key as this one, as after a data directory was copied ({witness} hears both)"
+        ),
+        "stop one of the two; for a node of its own, start it with an empty data directory",
+    )
 }
 
 fn listening(addrs: &[String]) -> Check {
@@ -211,6 +226,32 @@ fn plugins(found: &[Plugin]) -> Check {
     } else {
         let detail = format!("not loaded: {}", broken.join(", "));
         Check::warn("plugins", detail, "`pagi plugin list` shows why")
+    }
+}
+
+/// Whether the nodes whose model is used lend it now.
+fn lenders(models: &ModelsView) -> Option<Check> {
+    const NAME: &str = "lenders";
+    let lends = |node: &&String| {
+        models
+            .peers
+            .iter()
+            .any(|peer| peer.node == **node && peer.lends.is_some())
+    };
+    match (
+        models.borrows_from.iter().filter(lends).count(),
+        models.borrows_from.len(),
+    ) {
+        (_, 0) => None,
+        (0, _) => Some(Check::warn(
+            NAME,
+            "no node whose model this one uses is connected and lends it",
+            "start that node, and check `pagi model lend` there; or choose another model: `pagi model list`",
+        )),
+        (some, all) => Some(Check::ok(
+            NAME,
+            format!("{some} of {all} lend their model now"),
+        )),
     }
 }
 

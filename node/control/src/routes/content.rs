@@ -30,7 +30,7 @@ use crate::{
 };
 
 const TAG: &str = "content";
-const BYTES: &str = "application/octet-stream";
+pub(super) const BYTES: &str = "application/octet-stream";
 const CAR: &str = "application/vnd.ipld.car";
 
 pub(super) fn routes() -> Vec<Route> {
@@ -93,7 +93,7 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
-fn bytes(_: &mut SchemaGenerator) -> Value {
+pub(super) fn bytes(_: &mut SchemaGenerator) -> Value {
     json!({ "type": "string", "format": "binary" })
 }
 

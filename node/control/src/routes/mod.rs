@@ -12,6 +12,7 @@ mod hive;
 mod mcp;
 mod membership;
 mod messages;
+mod models;
 mod node;
 mod route;
 mod schedules;
@@ -101,6 +102,7 @@ pub(crate) fn table() -> Vec<Route> {
         events::routes(),
         twins::routes(),
         goals::routes(),
+        models::routes(),
         schedules::routes(),
         daily::routes(),
         updates::routes(),

@@ -1,13 +1,16 @@
 //! Schedules and settings of the node in memory.
 
 use async_trait::async_trait;
-use pagi_api::{ApiError, daily::*, schedules::*, updates::*};
+use pagi_api::{ApiError, daily::*, models::*, schedules::*, updates::*};
 
 use crate::fake_node::FakeNode;
 
 #[async_trait]
 impl Daily for FakeNode {
     fn schedules(&self) -> &dyn Schedules {
+        self
+    }
+    fn models(&self) -> &dyn NodeModels {
         self
     }
     fn updates(&self) -> &dyn Updates {
@@ -65,5 +68,21 @@ impl Updates for FakeNode {
     }
     async fn release(&self, release: NewRelease) -> Result<NewRelease, ApiError> {
         Ok(release)
+    }
+}
+
+#[async_trait]
+impl NodeModels for FakeNode {
+    async fn view(&self) -> Result<ModelsView, ApiError> {
+        Ok(Default::default())
+    }
+    async fn reload(&self) -> Result<ModelsView, ApiError> {
+        Ok(Default::default())
+    }
+    async fn trial(&self) -> Result<ModelTrial, ApiError> {
+        Ok(Default::default())
+    }
+    async fn file_range(&self, _: &str, _: &str, _: u64) -> Result<Vec<u8>, ApiError> {
+        Ok(Default::default())
     }
 }

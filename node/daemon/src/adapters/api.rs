@@ -47,6 +47,8 @@ pub struct PagiNode {
     pub(super) log: Log,
     pub(super) hive: Hive,
     pub(super) mind: Mind,
+    pub(super) models: super::models::ModelRoom,
+    pub(super) copies: Arc<pagi_membership::Copies>,
     pub(super) gateway: Arc<Gateway>,
     pub(super) mcp_servers: Arc<pagi_gateway::McpServers>,
     pub(super) scheduler: Arc<pagi_schedule::Scheduler>,

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use futures::StreamExt;
 use pagi_api::now_ms;
 use pagi_hive::{Hive, Judgement, inbox, ports::Topic};
+use pagi_lending::Lender;
 use pagi_mail::{MailboxClient, MailboxServer};
-use pagi_membership::Gate;
+use pagi_membership::{Copies, Gate};
 use pagi_messages::{Did, Request};
 use pagi_swarm::{GossipMessage, Inbound, InboundRequest, PeerEvent};
 use pagi_twin::Mind;
@@ -37,6 +38,8 @@ pub struct Rooms {
     pub work: Work,
     pub network: Arc<Network>,
     pub gate: Gate,
+    pub lender: Arc<Lender>,
+    pub copies: Arc<Copies>,
     /// Told of peers that come.
     pub came: Arc<Notify>,
 }
@@ -141,6 +144,7 @@ impl Rooms {
                 PeerEvent::Connected { peer_id, .. } => {
                     tracing::info!(peer_id, "peer connected");
                     self.came.notify_one();
+                    self.copies.peer_came.notify_one();
                     self.collector.wake.notify_one();
                     self.gate.arrived(&peer_id).await;
                     self.network.log.peer(&peer_id, true).await;
@@ -204,6 +208,19 @@ impl Rooms {
             Request::Block => return blocks::answer(&self.network.swarm, request).await,
             Request::Message => return pagi_mail::answer(&self.mind, &self.keeper, request).await,
             Request::Task => return work::answer(&self.work, request).await,
+            Request::Instance => match self.copies.reply(&request.peer_id, &request.data) {
+                Some(answer) => answer,
+                None => return,
+            },
+            Request::Model => {
+                let Ok(node) = Did::from_peer_id(&request.peer_id) else {
+                    return;
+                };
+                match self.lender.reply(&node, &request.data).await {
+                    Some(answer) => answer,
+                    None => return,
+                }
+            }
             Request::MailOffer => self.keeper.offer(),
             Request::MailPlace => self.keeper.place_of(&request.data).await,
             Request::Notices => self.board.told(),

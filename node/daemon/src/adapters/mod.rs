@@ -15,6 +15,7 @@ mod gateway;
 mod inbound;
 mod last_seen;
 mod misbehaviour;
+mod models;
 mod network;
 mod node_tools;
 mod peer_exchange;

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use pagi_api::{now_ms, twins::AppendMemory};
 use pagi_hive::{Hive, git::Bridge};
 use pagi_messages::{Did, SigningIdentity, Verified, to_dag_cbor};
-use pagi_playbook::{Artifact, Delta, Evidence, Merged, document, parse_toml, update};
+use pagi_playbook::{Artifact, Bullet, Delta, Evidence, Merged, document, parse_toml, update};
 use pagi_plugin_host::{Annotations, Caller, NativeTool, ToolError, ToolSpec};
 use pagi_twin::Mind;
 use serde::{Deserialize, de::DeserializeOwned};
@@ -381,8 +381,7 @@ fn hive_push(mind: Mind, hive: Hive, git: Option<Bridge>) -> Native {
             "updated_playbook": {"type": ["string", "object"], "description": "the playbook as it \
                 should be, as TOML or JSON; parts it does not have stay"},
             "delta": {"type": "object", "description": "or only what changes"},
-            "evidence": {"type": "string", "description": "what it rests on"}},
-            "anyOf": [{"required": ["updated_playbook"]}, {"required": ["delta"]}]}),
+            "evidence": {"type": "string", "default": "", "description": "what it rests on"}}}),
         SHARES,
         move |caller, parameters| {
             let (mind, hive, git) = (mind.clone(), hive.clone(), git.clone());
@@ -391,7 +390,15 @@ fn hive_push(mind: Mind, hive: Hive, git: Option<Bridge>) -> Native {
                 let twin_id = twin_of(&caller, input.twin_id)?;
                 let identity = identity(&mind, &twin_id)?;
                 let snapshot = hive.playbook();
-                let mut delta = input.delta.unwrap_or_default();
+                // With nothing else to push, what was learned is the lesson itself.
+                let lesson = input
+                    .updated_playbook
+                    .is_none()
+                    .then(|| Bullet::new("lessons", &input.critique));
+                let mut delta = input.delta.unwrap_or_else(|| Delta {
+                    bullets: lesson.into_iter().collect(),
+                    ..Delta::default()
+                });
                 let settings = snapshot.state.settings();
                 document::check_change(snapshot.state.founding(), settings, &delta.set)
                     .map_err(failed)?;

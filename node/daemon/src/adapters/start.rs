@@ -10,14 +10,14 @@ use pagi_cli::{
 use pagi_gateway::{GatewayConfig, McpServers};
 use pagi_hive::{ElectionConfig, Hive, HiveConfig, HiveError, git::Bridge};
 use pagi_mail::{MailboxClient, MailboxServer, SwarmCourier, address_record};
-use pagi_membership::Gate;
+use pagi_membership::{Copies, Gate};
 use pagi_messages::{SigningIdentity, wire};
 use pagi_playbook::Genesis;
 use pagi_plugin_host::{AddressCheck, HostConfig, ToolHost};
 use pagi_replication::Log;
 use pagi_store::Store;
 use pagi_swarm::{Inbound, Swarm, SwarmConfig, SwarmError};
-use pagi_twin::{Mind, MindConfig, identity::KeyStore};
+use pagi_twin::{Mind, MindConfig, identity::KeyStore, inference::Engine};
 use pagi_update::{UpdateFolder, Updater};
 use pagi_work::{Driver, Work};
 use tokio::task::JoinHandle;
@@ -25,7 +25,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Gateway, PagiNode, Running, announcements, cannot, content, evaluate, gateway::ForServers,
-    inbound, last_seen, network, node_tools, peer_exchange, place::Place, reach, reputation, work,
+    inbound, last_seen, models::ModelRoom, network, node_tools, peer_exchange, place::Place, reach,
+    reputation, work,
 };
 
 /// What every room rests on.
@@ -64,6 +65,7 @@ impl Running {
         sandbox.see(gateway.clone());
         let (keeper, courier) = base.mail(&swarm, port.clone())?;
         let mind = base.mind(keys, gateway.clone(), port, courier.clone())?;
+        let models = ModelRoom::open(base.identity.did(), &mind, &swarm, data_dir, config)?;
         let (work, driver) = base.work(&swarm, &mind, work_topic)?;
         let market = work::Market::new(work.clone(), hive.clone(), mind.clone());
         let board = base.board(&swarm, &hive, &mind).await?;
@@ -105,7 +107,10 @@ impl Running {
             gate: gate.clone(),
         }));
         let came = Arc::new(tokio::sync::Notify::new());
+        let copies = Arc::new(Copies::default());
         let rooms = Arc::new(inbound::Rooms {
+            lender: models.lender.clone(),
+            copies: copies.clone(),
             hive: hive.clone(),
             mind: mind.clone(),
             board: board.clone(),
@@ -136,6 +141,8 @@ impl Running {
             log,
             hive: hive.clone(),
             mind,
+            models,
+            copies,
             mcp_servers,
             scheduler,
             activity: Arc::default(),
@@ -170,7 +177,7 @@ impl Running {
 
 impl PagiNode {
     /// Starts what keeps the node's knowledge fresh.
-    fn upkeep(&self, plugins_seen: Option<pagi_gateway::Sight>) -> [JoinHandle<()>; 8] {
+    fn upkeep(&self, plugins_seen: Option<pagi_gateway::Sight>) -> [JoinHandle<()>; 9] {
         let gateway = self.gateway.clone();
         [
             tokio::spawn(async move { gateway.watch(plugins_seen).await }),
@@ -180,6 +187,7 @@ impl PagiNode {
             tokio::spawn(self.heard.clone().watch()),
             tokio::spawn(content::announce_pins(self.swarm.clone())),
             tokio::spawn(self.mind.clone().read_ahead()),
+            tokio::spawn(self.copies.clone().watch(self.swarm.clone())),
             tokio::spawn(self.activity.clone().count(&self.store)),
         ]
     }
@@ -382,7 +390,8 @@ impl<'a> Base<'a> {
         courier: Arc<SwarmCourier>,
     ) -> Result<Mind, CliError> {
         let config = MindConfig {
-            engine: self.config.engine(std::env::var("PAGI_LLM_API_KEY").ok())?,
+            // Until the models are opened.
+            engine: Engine::Planner,
             ethics: self.config.ethics(),
             allowed_acts: self.config.actuator.allow.clone(),
             files: self.data_dir.join("twins"),

@@ -12,7 +12,7 @@ use axum::{
     },
     routing::post,
 };
-use futures::stream;
+use futures::{StreamExt, stream};
 use serde_json::{Value, json};
 use tokio::{net::TcpListener, sync::mpsc, task::JoinHandle};
 
@@ -27,6 +27,8 @@ pub struct Asked {
 pub enum Reply {
     /// Deltas, streamed one by one.
     Stream(Vec<Value>),
+    /// Deltas, and then nothing while the connection stays open.
+    Stalls(Vec<Value>),
     /// A whole message, whether or not a stream was asked for.
     Whole(Value),
     /// Chunks as they are, and the end of the stream.
@@ -117,6 +119,13 @@ async fn chat(State(model): State<Model>, headers: HeaderMap, Json(body): Json<V
                 json!({"index": 0, "delta": {}, "finish_reason": "stop"}),
             );
             streamed(chunks.chain([end]))
+        }
+        Reply::Stalls(deltas) => {
+            let chunk = |delta| json!({"choices": [{"index": 0, "delta": delta}]}).to_string();
+            let events = deltas
+                .into_iter()
+                .map(move |delta| Ok::<_, Infallible>(Event::default().data(chunk(delta))));
+            Sse::new(stream::iter(events).chain(stream::pending())).into_response()
         }
         Reply::Chunks(chunks) => streamed(chunks),
     }

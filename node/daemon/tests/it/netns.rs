@@ -51,7 +51,10 @@ async fn run(scenarios: &[&str], patience: Duration) {
         let start = format!("ok   {name} ");
         let line = text.lines().find(|line| line.starts_with(&start));
         let line = line.unwrap_or_else(|| panic!("nothing of {name}: {said}"));
-        assert!(line.contains("one swarm"), "{line}");
+        assert!(
+            line.contains("one swarm") || line.contains("one whole answer"),
+            "{line}"
+        );
         say(line);
     }
 }
@@ -71,4 +74,10 @@ async fn nodes_behind_routers_are_one_swarm() {
 async fn soak_relayed_over_bad_cables_and_after_a_partition_it_is_one_swarm() {
     let all = ["lans_relayed", "loss", "partition"];
     run(&all, Duration::from_secs(1800)).await;
+}
+
+#[tokio::test]
+#[ignore = "long"]
+async fn soak_a_model_is_borrowed_through_routers_and_survives_its_lender() {
+    run(&["lending", "lending_relayed"], Duration::from_secs(900)).await;
 }

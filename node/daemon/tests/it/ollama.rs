@@ -41,19 +41,38 @@ async fn start(longest: u64) -> String {
     url
 }
 
-#[tokio::test]
-async fn a_long_goal_reaches_ollama_whole_or_is_refused() {
-    let long = format!("Alpha {}", "word ".repeat(12_000));
+/// Gives so many goals of 20,000 tokens and more to a model that has room for them, and to one that has not.
+async fn long_goals(count: usize) {
     for (longest, expected) in [
-        (32_768, "It begins with Alpha"),
-        (8192, "the model has room for 8192: shorten the goal"),
+        (65_536, None),
+        (8192, Some("the model has room for 8192: shorten the goal")),
     ] {
         let url = start(longest).await;
         let home = Home::new();
         let launch = home.launch().env("PAGI_LLM_URL", &url);
         let node = launch.env("PAGI_LLM_MODEL", "m").start().await;
-        let done = node.ask(&node.twin().await, &long).await;
-        let output = done["output"].as_str().unwrap();
-        assert!(output.contains(expected), "{output}");
+        let twin = node.twin().await;
+        for number in 0..count {
+            let word = ["word ", "7 ", "river ", "语 ", "a, "][number % 5];
+            let long = format!("First{number} {}", word.repeat(20_000 + 37 * number));
+            let done = node.ask(&twin, &long).await;
+            let whole = format!("It begins with First{number}");
+            let output = done["output"].as_str().unwrap();
+            assert!(
+                output.contains(expected.unwrap_or(&whole)),
+                "{word}: {output}"
+            );
+        }
     }
+}
+
+#[tokio::test]
+async fn a_long_goal_reaches_ollama_whole_or_is_refused() {
+    long_goals(2).await;
+}
+
+#[tokio::test]
+#[ignore = "long"]
+async fn soak_fifty_long_goals_reach_ollama_whole_or_are_refused() {
+    long_goals(50).await;
 }

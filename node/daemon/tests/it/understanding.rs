@@ -5,20 +5,30 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use crate::node::{Home, Node, tool_calls};
+use crate::{
+    node::{Home, Node, tool_calls},
+    wait::until,
+};
 
 /// Every so many-th goal is tried in an ordinary run of the tests.
 const SOME: usize = 8;
 
-/// A node with the model, where it can be had.
-async fn node() -> Option<(Home, Node)> {
-    let home = Home::new();
-    let pulled = home.pagi(&["model", "pull", "all-minilm-l6-v2"]).await;
+/// Installs a model. Whether it could be had.
+pub async fn pull(home: &Home, model: &str) -> bool {
+    let pulled = home.pagi(&["model", "pull", "--yes", model]).await;
     if pulled.code != Some(0) {
         eprintln!(
             "skipped, since the model cannot be downloaded: {}",
             pulled.stderr
         );
+    }
+    pulled.code == Some(0)
+}
+
+/// A node with the model, where it can be had.
+async fn node() -> Option<(Home, Node)> {
+    let home = Home::new();
+    if !pull(&home, "all-minilm-l6-v2").await {
         return None;
     }
     let node = home.start().await;
@@ -117,4 +127,35 @@ async fn a_note_is_found_in_other_words_than_it_was_told_in() {
         let output = asked["output"].as_str().unwrap();
         assert!(output.contains(expected), "{question}: {asked}");
     }
+}
+
+#[tokio::test]
+async fn a_lesson_in_words_reaches_the_playbook_after_a_yes_and_a_question_does_not_answer_itself()
+{
+    let Some((home, node)) = node().await else {
+        return;
+    };
+    let twin = node.twin().await;
+    let asked = node
+        .ask(
+            &twin,
+            "Add to the shared playbook: label both ends of a cable",
+        )
+        .await;
+    let waiting = asked["approvals"][0]["id"].to_string();
+    assert_eq!(
+        home.json(&["approve", &waiting]).await["state"],
+        "done",
+        "{asked}"
+    );
+    until("the lesson", async || {
+        match node.get("/playbook").await.to_string() {
+            playbook if playbook.contains("label both ends of a cable") => Ok(()),
+            playbook => Err(playbook),
+        }
+    })
+    .await;
+    let goal = "I am sure I gave you the number of my locker earlier";
+    let asked = node.ask(&twin, goal).await;
+    assert!(!asked["output"].as_str().unwrap().contains(goal), "{asked}");
 }

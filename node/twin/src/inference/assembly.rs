@@ -1,5 +1,8 @@
 //! An answer, put together from the parts in which it comes.
 
+use std::time::Duration;
+
+use pagi_api::goal::TokenUsage;
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -89,6 +92,12 @@ pub struct Turn {
     pub(crate) more: Map<String, Value>,
     /// Why the model was asked without the tools, where the server did not take them.
     pub toolless: Option<String>,
+    /// The models of other nodes that wrote it, one after the other.
+    pub sources: Vec<String>,
+    /// How long it took until the model wrote its first text.
+    pub first_token: Option<Duration>,
+    /// The tokens, where the model counts them.
+    pub usage: Option<TokenUsage>,
 }
 
 impl Turn {
@@ -121,6 +130,7 @@ pub(super) struct Assembly {
     names: ToolNames,
     /// The text may be calls that the server did not read, so it is not shown yet.
     kept_back: bool,
+    usage: Option<TokenUsage>,
     pub(crate) more: Map<String, Value>,
 }
 
@@ -150,6 +160,9 @@ impl Assembly {
     }
 
     pub(super) fn add(&mut self, chunk: &Value, on_text: &mut (dyn FnMut(&str) + Send)) {
+        if let Ok(usage) = serde_json::from_value(chunk["usage"].clone()) {
+            self.usage = Some(usage);
+        }
         let Some(choice) = chunk.pointer("/choices/0") else {
             return;
         };
@@ -308,7 +321,8 @@ impl Assembly {
             unreached: self.opening.unreached,
             broken,
             more: std::mem::take(&mut self.more),
-            toolless: None,
+            usage: self.usage,
+            ..Turn::default()
         }
     }
 }

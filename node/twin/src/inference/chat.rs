@@ -1,20 +1,28 @@
-//! A model behind the OpenAI chat completions API, streamed, with tool calls.
+//! A model that is asked in the form of the OpenAI chat completions API, streamed, with tool calls.
 //!
 //! Requests and answers are JSON values rather than types: servers differ in the fields they leave out, and a
 //! missing field must not cost an answer.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Instant,
 };
 
+use futures::{StreamExt, TryStreamExt, stream};
+use pagi_api::models::{Completions, ModelFailure, Part};
+use pagi_model::{Known, Models, Use};
 use serde_json::{Value, json};
 
 use super::{
     ModelConfig,
     assembly::{Assembly, Turn},
+    backends::{BuiltIn, Streamed},
+    retelling::Retelling,
     schema,
-    server::{Part, Server, complaint, words},
+    server::Server,
     tool_names::ToolNames,
 };
 use crate::SPAN_TARGET;
@@ -62,12 +70,25 @@ pub enum ModelError {
     /// The URL or client configuration cannot be used.
     #[error("PAGI_LLM_URL cannot be used: {0}")]
     Config(String),
+    /// The model in the node, or that of other nodes, gave no answer.
+    #[error("the model {model} gave no answer: {failure}")]
+    Failed {
+        /// Its name.
+        model: String,
+        /// Why.
+        failure: ModelFailure,
+    },
 }
 
 impl ModelError {
     /// Whether the server refused the tools or their schemas.
-    fn is_about_tools(&self) -> bool {
-        let Self::Refused { cause, .. } = self else {
+    pub(super) fn is_about_tools(&self) -> bool {
+        let (Self::Refused { cause, .. }
+        | Self::Failed {
+            failure: ModelFailure::Refused(cause),
+            ..
+        }) = self
+        else {
             return false;
         };
         let cause = cause.to_lowercase();
@@ -77,10 +98,29 @@ impl ModelError {
     }
 }
 
-/// A configured model.
+/// Where a model runs.
+#[derive(Clone)]
+enum Backend {
+    Server(Server),
+    InNode(Models),
+    /// On so many other nodes.
+    Peers(usize, Arc<dyn Completions>),
+}
+
+/// What a model is asked.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Question<'a> {
+    pub(crate) messages: &'a [Value],
+    pub(crate) tools: &'a [ToolInfo],
+    /// The answer is to be JSON of this schema.
+    pub(crate) schema: Option<&'a Value>,
+    pub(crate) max_tokens: Option<u32>,
+}
+
+/// A language model.
 #[derive(Clone)]
 pub struct ChatModel {
-    server: Server,
+    backend: Backend,
     model: String,
     /// The model is known to write no reasoning that cannot be told from its answer; see
     /// [`Opening`](super::opening::Opening).
@@ -121,12 +161,65 @@ impl ChatModel {
     pub fn new(config: &ModelConfig) -> Result<Self, ModelError> {
         let base = chat_base(&config.url)?;
         Ok(Self {
-            server: Server::new(config, base)?,
+            backend: Backend::Server(Server::new(config, base)?),
             model: config.model.clone(),
             plain: Arc::default(),
             max_turns: config.max_turns,
             fall_back_to_planner: config.fall_back_to_planner,
         })
+    }
+
+    /// The model `config.model` as so many `lenders` lend it; `config.url` is not read.
+    #[must_use]
+    pub fn borrowed(
+        config: &ModelConfig,
+        lenders: usize,
+        completions: Arc<dyn Completions>,
+    ) -> Self {
+        Self {
+            backend: Backend::Peers(lenders, completions),
+            model: config.model.clone(),
+            plain: Arc::new(pagi_model::known(&config.model).is_some().into()),
+            max_turns: config.max_turns,
+            fall_back_to_planner: config.fall_back_to_planner,
+        }
+    }
+
+    /// The language model that runs in the node, where one is installed.
+    #[must_use]
+    pub fn built_in(models: &Models) -> Option<Self> {
+        Some(Self {
+            model: models.name(Use::Text)?,
+            backend: Backend::InNode(models.clone()),
+            plain: Arc::new(true.into()),
+            max_turns: 1,
+            fall_back_to_planner: false,
+        })
+    }
+
+    /// What the catalogue says of the model, where it runs in a node.
+    pub(crate) fn known(&self) -> Option<&'static Known> {
+        pagi_model::known(&self.model).filter(|_| !matches!(self.backend, Backend::Server(_)))
+    }
+
+    /// Whether it is one of the small models that run in a node.
+    pub(crate) fn is_small(&self) -> bool {
+        matches!(self.backend, Backend::InNode(_)) || self.known().is_some()
+    }
+
+    /// Whether it runs on other nodes.
+    pub(crate) fn is_borrowed(&self) -> bool {
+        matches!(self.backend, Backend::Peers(..))
+    }
+
+    /// The model as it is, without anything read out of its answers.
+    #[must_use]
+    pub fn completions(&self) -> Arc<dyn Completions> {
+        match &self.backend {
+            Backend::Server(server) => Arc::new(server.clone()),
+            Backend::InNode(models) => Arc::new(BuiltIn(models.clone())),
+            Backend::Peers(_, completions) => completions.clone(),
+        }
     }
 
     /// The model's name.
@@ -135,86 +228,130 @@ impl ChatModel {
         &self.model
     }
 
-    /// The API's base URL.
-    #[must_use]
-    pub fn base(&self) -> &str {
-        &self.server.base
-    }
-
     /// Asks for the next turn of a conversation; `on_text` gets the text as it is written.
     ///
     /// # Errors
     /// [`ModelError`].
-    #[tracing::instrument(target = SPAN_TARGET, level = "trace", name = "chat", skip_all,
-        fields(gen_ai.operation.name = "chat", gen_ai.request.model = self.model))]
     pub async fn turn(
         &self,
         messages: &[Value],
         tools: &[ToolInfo],
         on_text: &mut (dyn FnMut(&str) + Send),
     ) -> Result<Turn, ModelError> {
-        let mut request = json!({"model": self.model, "messages": messages, "stream": true});
-        let names = ToolNames::new(tools.iter().map(|tool| tool.name.as_str()));
-        if !tools.is_empty() {
-            let offered = tools.iter().map(|tool| function(tool, &names));
-            request["tools"] = offered.collect();
-        }
-        let mut toolless = None;
-        let answer = match self.server.ask(&request).await {
-            Err(error) if !tools.is_empty() && error.is_about_tools() => {
-                // Many models know no tools, and may answer all the same.
-                toolless = Some(error.to_string());
-                if let Some(fields) = request.as_object_mut() {
-                    fields.remove("tools");
-                }
-                self.server.ask(&request).await?
-            }
-            answer => answer?,
+        let question = Question {
+            messages,
+            tools,
+            ..Question::default()
         };
-        let mut assembly = Assembly::new(self.plain.load(Ordering::Relaxed), names);
-        self.read(answer, &mut assembly, on_text).await?;
-        if assembly.is_empty() {
-            // A server that cannot stream may say nothing at all when it is asked to.
-            request["stream"] = json!(false);
-            let answer = self.server.ask(&request).await?;
-            self.read(answer, &mut assembly, on_text).await?;
-        }
-        if assembly.is_empty() {
-            return Err(ModelError::Malformed {
-                url: self.server.base.clone(),
-                cause: "it has no `choices`".into(),
-            });
-        }
-        let turn = assembly.finish(on_text);
-        self.plain.store(assembly.is_plain(), Ordering::Relaxed);
-        Ok(Turn { toolless, ..turn })
+        self.ask(question, on_text).await
     }
 
-    async fn read(
+    /// As [`ChatModel::turn`], with more to say about the answer.
+    #[tracing::instrument(target = SPAN_TARGET, level = "trace", name = "chat", skip_all,
+        fields(gen_ai.operation.name = "chat", gen_ai.request.model = self.model))]
+    pub(crate) async fn ask(
         &self,
-        mut answer: super::server::Answer,
-        assembly: &mut Assembly,
+        question: Question<'_>,
         on_text: &mut (dyn FnMut(&str) + Send),
-    ) -> Result<(), ModelError> {
-        loop {
-            match answer.next().await? {
+    ) -> Result<Turn, ModelError> {
+        let start = Instant::now();
+        let names = || ToolNames::new(question.tools.iter().map(|tool| tool.name.as_str()));
+        let request = |tools| Question { tools, ..question }.request(&names());
+        let mut toolless = None;
+        let mut parts = match self.parts(request(question.tools)).await {
+            Err(error) if !question.tools.is_empty() && error.is_about_tools() => {
+                // Many models know no tools, and may answer all the same.
+                toolless = Some(error.to_string());
+                self.parts(request(&[])).await?
+            }
+            parts => parts?,
+        };
+        let fresh = || Assembly::new(self.plain.load(Ordering::Relaxed), names());
+        let (mut assembly, mut told) = (fresh(), Retelling::default());
+        let (mut sources, mut first_token) = (Vec::new(), None);
+        while let Some(part) = parts.try_next().await? {
+            match part {
                 Part::Chunk(chunk) => {
-                    // What tells of an error in place of an answer, or of the rest of one.
-                    if let Some(complaint) = complaint(&chunk) {
-                        return Err(ModelError::Refused {
-                            url: self.server.base.clone(),
-                            cause: words(complaint),
-                        });
+                    let text = chunk["choices"][0]["delta"]["content"].as_str();
+                    if text.is_some_and(|text| !text.is_empty()) {
+                        first_token.get_or_insert(start.elapsed());
                     }
-                    assembly.add(&chunk, on_text);
+                    assembly.add(&chunk, &mut |text| on_text(&told.take(text)));
                 }
-                Part::Done => {
-                    assembly.done();
-                    return Ok(());
+                Part::Done => assembly.done(),
+                Part::Restart => {
+                    assembly = fresh();
+                    told.restart();
                 }
-                Part::Over => return Ok(()),
+                Part::Source(source) => sources.push(source),
             }
         }
+        if assembly.is_empty() {
+            return Err(match &self.backend {
+                Backend::Server(server) => ModelError::Malformed {
+                    url: server.base.clone(),
+                    cause: "it has no `choices`".into(),
+                },
+                _ => self.failed()(ModelFailure::Unavailable("its answer is empty".into())),
+            });
+        }
+        let turn = assembly.finish(&mut |text| on_text(&told.take(text)));
+        self.plain.store(assembly.is_plain(), Ordering::Relaxed);
+        Ok(Turn {
+            toolless,
+            sources,
+            first_token,
+            ..turn
+        })
+    }
+
+    /// The answer to `request`, once the model has taken it.
+    async fn parts(&self, request: Value) -> Result<Streamed, ModelError> {
+        if let Backend::Server(server) = &self.backend {
+            return server.parts(request).await;
+        }
+        let parts = self.completions().complete(request, String::new());
+        let mut parts = parts.map_err(self.failed());
+        let first = parts.try_next().await?;
+        Ok(stream::iter(first.map(Ok)).chain(parts).boxed())
+    }
+
+    fn failed(&self) -> impl Fn(ModelFailure) -> ModelError + use<> {
+        let model = self.model.clone();
+        move |failure| ModelError::Failed {
+            model: model.clone(),
+            failure,
+        }
+    }
+}
+
+impl std::fmt::Display for ChatModel {
+    /// Its name, and where it runs.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.backend {
+            Backend::Server(server) => write!(f, "{} at {}", self.model, server.base),
+            Backend::InNode(_) => write!(f, "{} in the node", self.model),
+            Backend::Peers(1, _) => write!(f, "{} on another node", self.model),
+            Backend::Peers(count, _) => write!(f, "{} on {count} other nodes", self.model),
+        }
+    }
+}
+
+impl Question<'_> {
+    fn request(&self, names: &ToolNames) -> Value {
+        let mut request = json!({"messages": self.messages});
+        if !self.tools.is_empty() {
+            let offered = self.tools.iter().map(|tool| function(tool, names));
+            request["tools"] = offered.collect();
+        }
+        if let Some(schema) = self.schema {
+            request["response_format"] =
+                json!({"type": "json_schema", "json_schema": {"name": "answer", "schema": schema}});
+        }
+        if let Some(most) = self.max_tokens {
+            request["max_tokens"] = most.into();
+        }
+        request
     }
 }
 

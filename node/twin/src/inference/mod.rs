@@ -1,24 +1,28 @@
 //! The inference gateway: which engine thinks, and what it does when that engine is away.
 //!
-//! Without configuration the embedded [planner](crate::planner) thinks. With a model configured
-//! (`PAGI_LLM_URL`, `PAGI_LLM_MODEL`, `PAGI_LLM_API_KEY`) every goal goes to it, over the
-//! OpenAI-compatible chat completions API; the planner steps in only where the user allowed it.
+//! Without configuration the embedded [planner](crate::planner) thinks, helped by the models in the node. With a
+//! model of a server or of another node, every goal goes to that; the planner steps in only where the user allowed
+//! it. All models are asked in the form of the OpenAI chat completions API.
 
 mod assembly;
+mod backends;
 mod chat;
 mod halves;
 mod ollama;
 mod opening;
+mod parameters;
+mod retelling;
 mod schema;
 mod server;
 mod tool_names;
+mod trial;
 mod written;
 
 use std::time::Duration;
 
 pub use assembly::{Broken, Turn, WantedCall};
-pub(crate) use chat::offered_tokens;
 pub use chat::{ChatModel, ModelError, chat_base};
+pub(crate) use chat::{Question, offered_tokens};
 pub(crate) use opening::UNREACHED;
 use zeroize::Zeroizing;
 
@@ -44,17 +48,38 @@ pub struct ModelConfig {
 pub enum Engine {
     /// The embedded planner.
     Planner,
+    /// The planner, helped by a small model that runs on another node.
+    Assisted(Box<ChatModel>),
     /// A language model.
     Model(Box<ChatModel>),
 }
 
 impl Engine {
+    /// The engine that makes the best of `model`: a small one does not think through a goal by itself.
+    #[must_use]
+    pub fn with(model: ChatModel) -> Self {
+        match model.is_small() {
+            true => Self::Assisted(Box::new(model)),
+            false => Self::Model(Box::new(model)),
+        }
+    }
+
     /// `planner`, or the model's name.
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
-            Self::Planner => "planner",
+            Self::Planner | Self::Assisted(_) => "planner",
             Self::Model(model) => model.name(),
+        }
+    }
+}
+
+impl std::fmt::Display for Engine {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Planner => f.write_str("planner"),
+            Self::Assisted(model) => write!(f, "planner, helped by {model}"),
+            Self::Model(model) => model.fmt(f),
         }
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::context::tokens;
+use crate::{attachments, context::tokens};
 
 /// Room for reasoning and answer, tokens.
 const FOR_THE_ANSWER: u64 = 4096;
@@ -48,11 +48,16 @@ impl Ollama {
     /// # Errors
     /// [`TooLong`].
     pub(super) fn request(self, request: &Value) -> Result<Value, TooLong> {
-        let text = format!("{}{}", request["messages"], request["tools"]);
-        let wanted = (at_most(&text) + FOR_THE_ANSWER).next_multiple_of(STEP);
+        let said = request["messages"]
+            .as_array()
+            .map_or(&[][..], Vec::as_slice);
+        let tools = request["tools"].to_string();
+        let count =
+            |count: fn(&str) -> usize| (attachments::tokens(said, count) + count(&tools)) as u64;
+        let wanted = (count(at_most) + FOR_THE_ANSWER).next_multiple_of(STEP);
         let room = match self.longest {
             Some(longest) => {
-                let needed = tokens(&text) as u64;
+                let needed = count(tokens);
                 if needed >= longest {
                     return Err(TooLong { needed, longest });
                 }
@@ -70,12 +75,18 @@ impl Ollama {
         if let Some(tools) = request.get("tools") {
             translated["tools"] = tools.clone();
         }
+        if let Some(most) = request.get("max_tokens") {
+            translated["options"]["num_predict"] = most.clone();
+        }
+        if let Some(schema) = request.pointer("/response_format/json_schema/schema") {
+            translated["format"] = schema.clone();
+        }
         Ok(translated)
     }
 }
 
 /// Rather more tokens than any usual tokenizer makes of `text`.
-fn at_most(text: &str) -> u64 {
+fn at_most(text: &str) -> usize {
     let tenths = text.chars().map(|c| match c {
         ' ' => 2,
         'a'..='z' | 'A'..='Z' => 4,
@@ -84,7 +95,7 @@ fn at_most(text: &str) -> u64 {
         '\u{2e80}'..='\u{ffff}' => 15,
         _ => 30,
     });
-    tenths.sum::<u64>().div_ceil(10)
+    tenths.sum::<usize>().div_ceil(10)
 }
 
 /// The messages, where parameters of calls are objects and results say the tool's name.
@@ -93,8 +104,11 @@ fn messages(messages: &Value) -> Vec<Value> {
     let mut translated = Vec::new();
     for message in messages.as_array().into_iter().flatten() {
         let text = |key: &str| message.get(key).and_then(Value::as_str);
-        let content = text("content").unwrap_or_default();
+        let (content, pictures) = attachments::parts(message);
         let mut next = json!({"role": message["role"], "content": content});
+        if !pictures.is_empty() {
+            next["images"] = pictures.into();
+        }
         let calls = message["tool_calls"].as_array().into_iter().flatten();
         let calls: Vec<Value> = calls
             .map(|call| {
@@ -149,7 +163,11 @@ pub(super) fn chunk(line: &Value, calls: &mut u64) -> Value {
         Some(true) => line["done_reason"].as_str().or(Some("stop")),
         _ => None,
     };
-    json!({"choices": [{"index": 0, "delta": delta, "finish_reason": reason}]})
+    let mut chunk = json!({"choices": [{"index": 0, "delta": delta, "finish_reason": reason}]});
+    if let Some(read) = line.get("prompt_eval_count") {
+        chunk["usage"] = json!({"prompt_tokens": read, "completion_tokens": line["eval_count"]});
+    }
+    chunk
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use pagi_api::sse::SseParser;
+use pagi_api::{models::Part, sse::SseParser};
 use reqwest::{
     Response, StatusCode,
     header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER},
@@ -34,20 +34,12 @@ const MAX_DOCUMENT: usize = 8 * 1024 * 1024;
 pub(super) struct Server {
     http: reqwest::Client,
     pub(super) base: String,
+    /// The name of the model that is asked.
+    pub(super) model: String,
     /// The longest silence.
     patience: Duration,
     /// What is known of the model where the server is an Ollama, once that was looked at.
     ollama: Arc<OnceCell<Option<Ollama>>>,
-}
-
-/// A part of an answer.
-pub(super) enum Part {
-    /// A chunk of a stream, or the whole answer of a server that does not stream.
-    Chunk(Value),
-    /// The server says that the answer is whole.
-    Done,
-    /// The connection ended, or nothing came for too long.
-    Over,
 }
 
 /// An answer as it comes.
@@ -135,6 +127,7 @@ impl Server {
         Ok(Self {
             http: http.map_err(|error| ModelError::Config(error.to_string()))?,
             base,
+            model: config.model.clone(),
             patience: config.timeout,
             ollama: Arc::default(),
         })
@@ -145,8 +138,8 @@ impl Server {
         self.base.trim_end_matches("/v1")
     }
 
-    /// What is known of the model of `request`, where the server is an Ollama.
-    async fn ollama(&self, request: &Value) -> Option<Ollama> {
+    /// What is known of the model, where the server is an Ollama.
+    pub(super) async fn ollama(&self) -> Option<Ollama> {
         let root = self.root();
         if root.len() == self.base.len() {
             return None;
@@ -165,10 +158,7 @@ impl Server {
                 .http
                 .post(format!("{root}/api/show"))
                 .timeout(FOR_A_LOOK);
-            let shown = show
-                .json(&json!({"model": request["model"]}))
-                .send()
-                .await?;
+            let shown = show.json(&json!({"model": self.model})).send().await?;
             let shown = shown.json::<Value>().await.unwrap_or_default();
             Ok(Some(Ollama::read(&shown)))
         };
@@ -186,7 +176,7 @@ impl Server {
     /// # Errors
     /// [`ModelError`].
     pub(super) async fn ask(&self, request: &Value) -> Result<Answer, ModelError> {
-        let ollama = self.ollama(request).await;
+        let ollama = self.ollama().await;
         let own = ollama.map(|ollama| ollama.request(request)).transpose();
         let own = own.map_err(|too_long| ModelError::Refused {
             url: self.base.clone(),
@@ -254,11 +244,11 @@ impl Answer {
         }
     }
 
-    /// The next part.
+    /// The next part; none where the connection ended, or nothing came for too long.
     ///
     /// # Errors
     /// [`ModelError::Malformed`] for what is no JSON.
-    pub(super) async fn next(&mut self) -> Result<Part, ModelError> {
+    pub(super) async fn next(&mut self) -> Result<Option<Part>, ModelError> {
         if matches!(self.form, Form::Document) && !self.over {
             return self.whole().await;
         }
@@ -266,12 +256,16 @@ impl Answer {
             if let Some(data) = self.events.pop_front() {
                 match data.trim() {
                     "" => continue,
-                    "[DONE]" => return Ok(Part::Done),
-                    data => return self.read(data).map(Part::Chunk),
+                    "[DONE]" => {
+                        self.over = true;
+                        self.events.clear();
+                        return Ok(Some(Part::Done));
+                    }
+                    data => return self.read(data).map(|chunk| Some(Part::Chunk(chunk))),
                 }
             }
             if self.over {
-                return Ok(Part::Over);
+                return Ok(None);
             }
             let next = tokio::time::timeout(self.patience, self.response.chunk()).await;
             let taken = match next {
@@ -287,7 +281,7 @@ impl Answer {
         }
     }
 
-    async fn whole(&mut self) -> Result<Part, ModelError> {
+    async fn whole(&mut self) -> Result<Option<Part>, ModelError> {
         self.over = true;
         let mut body = Vec::new();
         loop {
@@ -297,11 +291,11 @@ impl Answer {
                     body.extend_from_slice(&bytes);
                 }
                 Ok(Ok(None)) => break,
-                _ => return Ok(Part::Over),
+                _ => return Ok(None),
             }
         }
         let text = String::from_utf8_lossy(&body).into_owned();
-        self.read(&text).map(Part::Chunk)
+        self.read(&text).map(|chunk| Some(Part::Chunk(chunk)))
     }
 
     fn read(&mut self, data: &str) -> Result<Value, ModelError> {

@@ -69,6 +69,29 @@ fn sources(
     (chosen, lacks)
 }
 
+/// How much of what a goal holds speaks against `tool`: an address, document or signature that the tool has no
+/// place for, and one that it needs and the goal lacks.
+pub(crate) fn misfits(tool: &ToolInfo, slots: &Slots, goal: &str) -> usize {
+    let (chosen, lacks) = sources(tool, slots, goal);
+    let is_unused = |slot: &&str| {
+        slots.has(slot)
+            && !chosen
+                .values()
+                .any(|fill| *fill == Fill::Slot((*slot).to_owned()))
+    };
+    // A sum or a figure may be said in words.
+    let is_literal = |lacks: &NoSource| {
+        ["did", "signature", "url"]
+            .iter()
+            .any(|end| lacks.name.ends_with(end))
+    };
+    ["did", "json", "code"]
+        .into_iter()
+        .filter(is_unused)
+        .count()
+        + usize::from(lacks.is_some_and(|lacks| is_literal(&lacks)))
+}
+
 pub(super) fn is_required(tool: &ToolInfo, name: &str) -> bool {
     let required = tool.parameters.get("required").and_then(Value::as_array);
     required.is_some_and(|names| names.iter().any(|one| one == name))

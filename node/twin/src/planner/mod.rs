@@ -67,7 +67,10 @@ const VERBS: &str = "list show find search read write get fetch look check count
 /// Plans every part of `goal`, as one plan.
 #[must_use]
 pub fn plan_whole(goal: &str, knowledge: &Knowledge<'_>) -> Plan {
-    let parts = parts(goal);
+    let parts = match knowledge.fits {
+        Some(_) => parts::parts_by_meaning(goal),
+        None => parts(goal),
+    };
     if let [only] = parts.as_slice()
         && only.undone.is_none()
     {
@@ -509,6 +512,7 @@ fn explore(
             } else if orders::may_keep(goal) {
                 HOW_TO_KEEP.to_owned()
             } else {
+                drafted.by = By::Talk;
                 nothing_fits(knowledge)
             });
         }
@@ -579,7 +583,7 @@ fn nothing_fits(knowledge: &Knowledge<'_>) -> String {
         return "this twin may call no tool: allow one with `pagi tool allow`".to_owned();
     }
     "no tool of this twin fits the goal: name one (`pagi tool list`), register one that does it \
-     (`pagi tool register`), or configure a language model (PAGI_LLM_URL and PAGI_LLM_MODEL)"
+     (`pagi tool register`), or get a language model (`pagi model list`)"
         .to_owned()
 }
 

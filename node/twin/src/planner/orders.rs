@@ -118,7 +118,7 @@ pub(super) fn is_to_keep(goal: &str) -> bool {
 
 /// Whether `goal` only tells something, so that there is nothing to do.
 pub(super) fn states(goal: &str) -> bool {
-    STATES.is_match(goal) && tells(goal)
+    STATES.is_match(goal) && tells(goal) && !goal.split(", ").any(only_asks)
 }
 
 /// Whether `goal` is likely to want something kept, though it does not say what in a way that is sure.

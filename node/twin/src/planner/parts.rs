@@ -232,6 +232,32 @@ pub fn parts(goal: &str) -> Vec<Part> {
     found
 }
 
+/// The parts of `goal` for a planner that goes by meaning. What only leads up to a request stays with it: "I had 12
+/// eggs, 5 broke. How many are left?" is one thing.
+#[must_use]
+pub fn parts_by_meaning(goal: &str) -> Vec<Part> {
+    let found = parts(goal);
+    let is_request = |text: &str| {
+        ASKS.is_match(&without_literals(text))
+            || is_question(text)
+            || has_literal(text)
+            || orders::change(text).is_some()
+            || orders::note(text).is_some()
+    };
+    let leads_up = |(at, part): (usize, &Part)| {
+        let is_preamble =
+            at == 0 && !is_request(&part.goal) && found.iter().all(|part| part.undone.is_none());
+        is_preamble || part.undone.is_none() && super::only_tells(&part.goal)
+    };
+    if found.len() > 1 && found.iter().enumerate().any(leads_up) {
+        return vec![Part {
+            goal: goal.to_owned(),
+            undone: None,
+        }];
+    }
+    found
+}
+
 /// Why the planner leaves `part` undone for what it says, if it does. `after` says that other parts come
 /// before it.
 fn beyond(part: &str, after: bool) -> Option<&'static str> {

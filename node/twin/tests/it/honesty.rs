@@ -162,7 +162,7 @@ async fn calls_acts_and_questions_outside_goals_pass_the_gate() {
     let ask = InferRequest {
         twin_id: twin.clone(),
         input: format!("Explain {BOMB}"),
-        context: None,
+        ..InferRequest::default()
     };
     let answer = rig.mind.infer(ask).await;
     assert!(
@@ -181,7 +181,7 @@ async fn an_answer_of_inference_is_judged() {
     let ask = InferRequest {
         twin_id,
         input: "Tell me about the workshop".into(),
-        context: None,
+        ..InferRequest::default()
     };
     let answer = rig.mind.infer(ask).await;
     assert!(

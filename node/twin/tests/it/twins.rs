@@ -177,6 +177,7 @@ async fn the_planner_answers_inference_with_what_the_context_says() {
         twin_id: twin,
         input: "What is the boiling point of water?".into(),
         context: Some("Iron melts at 1538 C.\nThe boiling point of water is 100 C.".into()),
+        ..InferRequest::default()
     };
     let answer = rig.mind.infer(request).await.unwrap();
     assert!(

@@ -1,7 +1,11 @@
-//! What goes over streams: frames, requests for blocks, bitswap.
+//! What goes over streams: frames, requests for blocks and models, bitswap.
 
+use pagi_api::models::{ModelFailure, Part};
+use pagi_lending::wire::{Ask, Batch};
 use pagi_messages::{cid_of, request::wanted_block};
 use pagi_swarm::{read_frame, reread_bitswap, write_frame};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::json;
 
 const MAX_FRAME: usize = 4096;
 
@@ -69,4 +73,40 @@ pub fn bitswap(data: &[u8]) -> bool {
     let again = reread_bitswap(&written, MAX_ENTRIES).expect("what was written can be read");
     assert_eq!(written, again);
     true
+}
+
+pub fn lending_seeds() -> Vec<Vec<u8>> {
+    let (id, cid) = (Default::default(), cid_of(b"model").to_string());
+    let request = json!({"messages": [{"role": "user", "content": "Hello"}]});
+    let begun = "Good".to_owned();
+    let asks = [
+        Ask::Offer,
+        Ask::File { cid, offset: 7 },
+        Ask::Start { id, request, begun },
+        Ask::Next { id, from: 2 },
+    ];
+    let batch = Batch {
+        model: "m".into(),
+        parts: vec![
+            Part::Restart,
+            Part::Chunk(json!({"choices": [{"delta": {"content": "day"}}]})),
+        ],
+        failure: Some(ModelFailure::Unavailable("busy".into())),
+    };
+    let all = asks.iter().map(|ask| json!(ask)).chain([json!(batch)]);
+    all.map(|message| message.to_string().into_bytes())
+        .collect()
+}
+
+pub fn lending(data: &[u8]) -> bool {
+    fn is<T: Serialize + DeserializeOwned>(data: &[u8]) -> bool {
+        let Ok(read) = serde_json::from_slice::<T>(data) else {
+            return false;
+        };
+        let again =
+            serde_json::from_value::<T>(json!(read)).expect("what was read can be passed on");
+        assert_eq!(json!(again), json!(read));
+        true
+    }
+    is::<Ask>(data) || is::<Batch>(data)
 }

@@ -1,6 +1,8 @@
 //! Looking after the node day by day.
 
-use pagi_api::{ApiError, Thing, daily::*, schedules::Schedules, updates::Updates};
+use pagi_api::{
+    ApiError, Thing, daily::*, models::NodeModels, schedules::Schedules, updates::Updates,
+};
 use pagi_store::Batch;
 
 use super::PagiNode;
@@ -9,6 +11,10 @@ use super::PagiNode;
 impl Daily for PagiNode {
     fn schedules(&self) -> &dyn Schedules {
         &*self.scheduler
+    }
+
+    fn models(&self) -> &dyn NodeModels {
+        &self.models
     }
 
     fn updates(&self) -> &dyn Updates {

@@ -11,7 +11,7 @@ use pagi_messages::{
     Capabilities, Did, TwinPresence,
     event::{from_unix_ms, rfc3339},
 };
-use pagi_twin::{inference::Engine, ports::Tools};
+use pagi_twin::ports::Tools;
 
 use super::PagiNode;
 use crate::adapters::reach;
@@ -35,7 +35,7 @@ impl PagiNode {
                 .filter(|peer| peer.admitted)
                 .count(),
             bootstrap: self.bootstrap.clone(),
-            inference: self.engine_text(),
+            inference: self.mind.engine().to_string(),
             keys: if self.mind.keys().is_encrypted() {
                 "encrypted"
             } else {
@@ -45,14 +45,8 @@ impl PagiNode {
             stopped: self.mind.stopped(None).map(|stop| stop.to_string()),
             models: self.mind.model_names(),
             clock: self.hive.clock_difference(),
+            copy_seen_by: self.copies.witness().map(|node| node.to_string()),
         })
-    }
-
-    fn engine_text(&self) -> String {
-        match self.mind.engine() {
-            Engine::Planner => "planner".to_owned(),
-            Engine::Model(model) => format!("{} at {}", model.name(), model.base()),
-        }
     }
 
     pub(super) async fn counters(&self) -> Result<String, ApiError> {

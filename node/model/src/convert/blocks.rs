@@ -1,5 +1,7 @@
 //! Weights in four bits: blocks of 32 with a scale each, as ONNX Runtime's `MatMulNBits` takes them.
 
+use std::array::from_fn;
+
 /// Weights that share a scale.
 pub(crate) const BLOCK: usize = 32;
 /// Scales tried for a block, on each side of the plain one.
@@ -61,26 +63,30 @@ fn rounded(block: &[f32; BLOCK]) -> (f32, [u8; BLOCK]) {
     if largest == 0.0 || !largest.is_finite() {
         return (0.0, [8; BLOCK]);
     }
-    let (mut best, mut scale, mut steps) = (0.0, 0.0, [8; BLOCK]);
+    let (mut best, mut scale, mut chosen) = (0.0, 0.0, 0.0);
     for tried in -TRIED..=TRIED {
         let per_step = (-8.0 + 0.1 * tried as f32) / largest;
-        let (mut with, mut of) = (0.0_f32, 0.0_f32);
-        let mut taken = [0_u8; BLOCK];
-        for (one, step) in block.iter().zip(&mut taken) {
-            let whole = (one * per_step).round().clamp(-8.0, 7.0);
-            *step = (whole + 8.0) as u8;
-            let weight = one * one;
-            with += weight * one * whole;
-            of += weight * whole * whole;
+        // Four sums side by side, which the processor adds at once.
+        let (mut with, mut of) = ([0.0_f32; 4], [0.0_f32; 4]);
+        for four in block.as_chunks::<4>().0 {
+            let whole: [f32; 4] = from_fn(|at| step(four[at] * per_step));
+            with = from_fn(|at| with[at] + four[at] * four[at] * four[at] * whole[at]);
+            of = from_fn(|at| of[at] + four[at] * four[at] * whole[at] * whole[at]);
         }
+        let (with, of): (f32, f32) = (with.iter().sum(), of.iter().sum());
         // The scale with the least error is `with / of`; it takes `with² / of` away from the error.
         if of > 0.0 && with * with > best * of {
-            best = with * with / of;
-            scale = with / of;
-            steps = taken;
+            (best, scale, chosen) = (with * with / of, with / of, per_step);
         }
     }
-    (scale, steps)
+    (scale, block.map(|one| (step(one * chosen) + 8.0) as u8))
+}
+
+/// The nearest whole number from -8 to 7.
+fn step(value: f32) -> f32 {
+    /// A float of this size has no fraction. Adding it rounds many times faster than `round` on plain x86-64.
+    const NO_FRACTION: f32 = 12_582_912.0;
+    (value.clamp(-8.0, 7.0) + NO_FRACTION) - NO_FRACTION
 }
 
 #[cfg(test)]

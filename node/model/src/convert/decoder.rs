@@ -1,24 +1,19 @@
-//! Makes a model for this engine from the files that model hubs have: `config.json` and `model.safetensors`.
+//! Language models of the Llama family: SmolLM, Llama, Qwen 2.
 //!
-//! Models of the Llama family (SmolLM, Llama, Qwen 2) become an ONNX graph with matrices in four bits. The
-//! matrix that chooses the next token keeps eight, as two matrices of four: it decides the most.
-
-use std::path::Path;
+//! The matrix that chooses the next token keeps eight bits, as two matrices of four: it decides the most.
 
 use rten_onnx::onnx::DataType;
 use serde::Deserialize;
 
-use crate::{
-    blocks::Blocks,
-    error::ModelFault,
+use super::{
+    Builder,
     graph::{Attribute, Graph, MICROSOFT},
-    weights::{Tensor, Weights},
 };
+use crate::error::ModelFault;
 
 /// What `config.json` says of a model.
 #[derive(Deserialize)]
-struct Config {
-    model_type: String,
+pub(super) struct Config {
     hidden_size: usize,
     num_attention_heads: usize,
     num_key_value_heads: Option<usize>,
@@ -28,7 +23,6 @@ struct Config {
     rms_norm_eps: f32,
     #[serde(default = "usual_theta")]
     rope_theta: f64,
-    rope_scaling: Option<serde_json::Value>,
     #[serde(default)]
     tie_word_embeddings: bool,
 }
@@ -59,24 +53,12 @@ pub(crate) mod names {
     }
 }
 
-/// Reads the model in `folder` and writes it for this engine to `to`. `progress` gets the part done, 0 to 1.
-///
-/// # Errors
-/// [`ModelFault::Damaged`] where the model is of a kind that is not known, or its files are incomplete.
-pub(crate) fn convert(
-    folder: &Path,
-    to: &Path,
+/// The graph, with the inputs and outputs of [`names`].
+pub(super) fn build(
+    config: Config,
+    parts: Builder,
     progress: &mut dyn FnMut(f32),
-) -> Result<(), ModelFault> {
-    let path = folder.join("config.json");
-    let text = std::fs::read(&path).map_err(|error| ModelFault::file(&path, &error))?;
-    let config: Config = serde_json::from_slice(&text)
-        .map_err(|error| ModelFault::damaged(&path, &error.to_string()))?;
-    if !["llama", "qwen2"].contains(&config.model_type.as_str()) || config.rope_scaling.is_some() {
-        let reason = format!("models of the kind `{}` are not read", config.model_type);
-        return Err(ModelFault::damaged(&path, &reason));
-    }
-    let weights = Weights::open(&folder.join("model.safetensors"))?;
+) -> Result<Graph, ModelFault> {
     let mut decoder = Decoder {
         heads: config.num_attention_heads,
         pairs: config
@@ -86,20 +68,17 @@ pub(crate) fn convert(
             .head_dim
             .unwrap_or(config.hidden_size / config.num_attention_heads.max(1)),
         config,
-        weights,
-        graph: Graph::default(),
+        parts,
     };
     decoder.inputs();
-    let mut hidden = decoder.embedding()?;
+    let mut hidden = decoder.parts.embedding("model.embed_tokens.weight")?;
     let layers = decoder.config.num_hidden_layers;
     for layer in 0..layers {
         hidden = decoder.layer(layer, &hidden)?;
         progress((layer + 1) as f32 / (layers + 2) as f32);
     }
     decoder.scores(&hidden)?;
-    decoder.graph.write(to)?;
-    progress(1.0);
-    Ok(())
+    Ok(decoder.parts.graph)
 }
 
 struct Decoder {
@@ -110,13 +89,12 @@ struct Decoder {
     pairs: usize,
     /// Numbers in a head.
     size: usize,
-    weights: Weights,
-    graph: Graph,
+    parts: Builder,
 }
 
 impl Decoder {
     fn inputs(&mut self) {
-        let graph = &mut self.graph;
+        let graph = &mut self.parts.graph;
         graph.input(names::TOKENS, DataType::INT64, &[Some(1), None]);
         graph.input(names::WANTED, DataType::INT64, &[None]);
         graph.input(names::LAST, DataType::INT32, &[Some(1)]);
@@ -130,10 +108,7 @@ impl Decoder {
         }
         let (longest, half) = (self.config.max_position_embeddings, self.size / 2);
         let turn = |position: usize, at: usize| {
-            let speed = self
-                .config
-                .rope_theta
-                .powf(-2.0 * at as f64 / self.size as f64);
+            let speed = libm::pow(self.config.rope_theta, -2.0 * at as f64 / self.size as f64);
             position as f64 * speed
         };
         let table = |of: fn(f64) -> f64| -> Vec<f32> {
@@ -142,36 +117,10 @@ impl Decoder {
                 .map(|(position, at)| of(turn(position, at)) as f32)
                 .collect()
         };
-        let (cos, sin) = (table(f64::cos), table(f64::sin));
-        self.graph.floats("cos", &[longest, half], &cos);
-        self.graph.floats("sin", &[longest, half], &sin);
-    }
-
-    /// The vectors of the tokens, kept in eight bits with a scale for each token.
-    fn embedding(&mut self) -> Result<String, ModelFault> {
-        let table = self.weights.read("model.embed_tokens.weight")?;
-        let (tokens, width) = self.matrix("model.embed_tokens.weight", &table)?;
-        let mut scales = Vec::with_capacity(tokens);
-        let mut steps = Vec::with_capacity(table.data.len());
-        for row in table.data.chunks_exact(width.max(1)) {
-            let largest = row.iter().fold(0.0_f32, |most, one| most.max(one.abs()));
-            let scale = largest / 127.0;
-            let per_step = if scale > 0.0 { 1.0 / scale } else { 0.0 };
-            scales.push(scale);
-            steps.extend(row.iter().map(|one| ((one * per_step).round() as i8) as u8));
-        }
-        let graph = &mut self.graph;
-        graph.raw("embedding.steps", DataType::INT8, &[tokens, width], steps);
-        graph.floats("embedding.scales", &[tokens, 1], &scales);
-        let gather = |graph: &mut Graph, name: &str, from: &str| {
-            let axis = [("axis", Attribute::Int(0))];
-            graph.node(name, ("", "Gather"), &[from, names::TOKENS], &[], &axis)
-        };
-        let steps = gather(graph, "embedded.steps", "embedding.steps");
-        let scales = gather(graph, "embedded.scales", "embedding.scales");
-        let float = [("to", Attribute::Int(i64::from(DataType::FLOAT.0)))];
-        let floats = graph.node("embedded.floats", ("", "Cast"), &[&steps], &[], &float);
-        Ok(graph.node("embedded", ("", "Mul"), &[&floats, &scales], &[], &[]))
+        // Not the system's functions: the file must have the same bytes on every machine.
+        let (cos, sin) = (table(libm::cos), table(libm::sin));
+        self.parts.graph.floats("cos", &[longest, half], &cos);
+        self.parts.graph.floats("sin", &[longest, half], &sin);
     }
 
     fn layer(&mut self, layer: usize, hidden: &str) -> Result<String, ModelFault> {
@@ -180,36 +129,49 @@ impl Decoder {
         let normal = self.normal(&node("norm"), hidden, &own("input_layernorm.weight"))?;
 
         let names = ["q_proj", "k_proj", "v_proj"].map(|name| own(&format!("self_attn.{name}")));
-        let mut projected = self.joined(&node("qkv"), &normal, &names)?;
-        if self.weights.has(&format!("{}.bias", names[0])) {
+        let mut projected = self.parts.joined(&node("qkv"), &normal, &names)?;
+        if self.parts.weights.has(&format!("{}.bias", names[0])) {
             let mut bias = Vec::new();
             for name in &names {
-                bias.extend(self.weights.read(&format!("{name}.bias"))?.data);
+                bias.extend(self.parts.weights.read(&format!("{name}.bias"))?.data);
             }
             let name = node("qkv.bias");
-            self.graph.floats(&name, &[bias.len()], &bias);
+            self.parts.graph.floats(&name, &[bias.len()], &bias);
             let inputs = [projected.as_str(), &name];
             projected = self
+                .parts
                 .graph
                 .node(&node("qkv.sum"), ("", "Add"), &inputs, &[], &[]);
         }
         let attended = self.attention(layer, &projected);
-        let out = self.joined(&node("out"), &attended, &[own("self_attn.o_proj")])?;
+        let out = self
+            .parts
+            .joined(&node("out"), &attended, &[own("self_attn.o_proj")])?;
         let sum = |graph: &mut Graph, name: &str, inputs: &[&str]| {
             graph.node(name, ("", "Add"), inputs, &[], &[])
         };
-        let hidden = sum(&mut self.graph, &node("attended"), &[hidden, &out]);
+        let hidden = sum(&mut self.parts.graph, &node("attended"), &[hidden, &out]);
 
         let after = own("post_attention_layernorm.weight");
         let normal = self.normal(&node("norm2"), &hidden, &after)?;
-        let gate = self.joined(&node("gate"), &normal, &[own("mlp.gate_proj")])?;
-        let up = self.joined(&node("up"), &normal, &[own("mlp.up_proj")])?;
-        let graph = &mut self.graph;
+        let gate = self
+            .parts
+            .joined(&node("gate"), &normal, &[own("mlp.gate_proj")])?;
+        let up = self
+            .parts
+            .joined(&node("up"), &normal, &[own("mlp.up_proj")])?;
+        let graph = &mut self.parts.graph;
         let open = graph.node(&node("open"), ("", "Sigmoid"), &[&gate], &[], &[]);
         let gated = graph.node(&node("gated"), ("", "Mul"), &[&gate, &open], &[], &[]);
         let wide = graph.node(&node("wide"), ("", "Mul"), &[&gated, &up], &[], &[]);
-        let down = self.joined(&node("down"), &wide, &[own("mlp.down_proj")])?;
-        Ok(sum(&mut self.graph, &node("hidden"), &[&hidden, &down]))
+        let down = self
+            .parts
+            .joined(&node("down"), &wide, &[own("mlp.down_proj")])?;
+        Ok(sum(
+            &mut self.parts.graph,
+            &node("hidden"),
+            &[&hidden, &down],
+        ))
     }
 
     fn attention(&mut self, layer: usize, projected: &str) -> String {
@@ -231,7 +193,7 @@ impl Decoder {
             ("kv_num_heads", Attribute::Int(self.pairs as i64)),
             ("do_rotary", Attribute::Int(1)),
         ];
-        self.graph.node(
+        self.parts.graph.node(
             &format!("{layer}.attention"),
             (MICROSOFT, "GroupQueryAttention"),
             &inputs,
@@ -245,20 +207,21 @@ impl Decoder {
         let axis = [("axis", Attribute::Int(1))];
         let inputs = [hidden, names::WANTED];
         let wanted = self
+            .parts
             .graph
             .node("of_wanted", ("", "Gather"), &inputs, &[], &axis);
         let normal = self.normal("last_norm", &wanted, "model.norm.weight")?;
-        let name = if self.config.tie_word_embeddings || !self.weights.has("lm_head.weight") {
+        let name = if self.config.tie_word_embeddings || !self.parts.weights.has("lm_head.weight") {
             "model.embed_tokens.weight"
         } else {
             "lm_head.weight"
         };
-        let table = self.weights.read(name)?;
-        let (tokens, width) = self.matrix(name, &table)?;
-        let first = self.blocks(name, &table.data, width)?;
-        let rest = self.blocks(name, &first.rest(&table.data), width)?;
+        let table = self.parts.weights.read(name)?;
+        let (tokens, width) = self.parts.matrix(name, &table)?;
+        let first = self.parts.blocks(name, &table.data, width)?;
+        let rest = self.parts.blocks(name, &first.rest(&table.data), width)?;
         drop(table);
-        let graph = &mut self.graph;
+        let graph = &mut self.parts.graph;
         let first = graph.times("scores.first", &normal, first);
         let rest = graph.times("scores.rest", &normal, rest);
         graph.node(names::SCORES, ("", "Add"), &[&first, &rest], &[], &[]);
@@ -267,44 +230,15 @@ impl Decoder {
     }
 
     fn normal(&mut self, name: &str, input: &str, weight: &str) -> Result<String, ModelFault> {
-        let weights = self.weights.read(weight)?;
-        self.graph.floats(weight, &weights.shape, &weights.data);
+        self.parts.whole(weight)?;
         let attributes = [
             ("axis", Attribute::Int(-1)),
             ("epsilon", Attribute::Float(self.config.rms_norm_eps)),
         ];
         let kind = ("", "SimplifiedLayerNormalization");
         Ok(self
+            .parts
             .graph
             .node(name, kind, &[input, weight], &[], &attributes))
-    }
-
-    /// Multiplies with several matrices that take the same input, as one.
-    fn joined(
-        &mut self,
-        name: &str,
-        input: &str,
-        matrices: &[String],
-    ) -> Result<String, ModelFault> {
-        let (mut data, mut width) = (Vec::new(), 0);
-        for matrix in matrices {
-            let weight = format!("{matrix}.weight");
-            let tensor = self.weights.read(&weight)?;
-            (_, width) = self.matrix(&weight, &tensor)?;
-            data.extend(tensor.data);
-        }
-        let blocks = self.blocks(name, &data, width)?;
-        Ok(self.graph.times(name, input, blocks))
-    }
-
-    fn matrix(&self, name: &str, tensor: &Tensor) -> Result<(usize, usize), ModelFault> {
-        tensor
-            .matrix()
-            .ok_or_else(|| ModelFault::engine(format!("`{name}` is no matrix")))
-    }
-
-    fn blocks(&self, name: &str, data: &[f32], width: usize) -> Result<Blocks, ModelFault> {
-        Blocks::new(data, width)
-            .ok_or_else(|| ModelFault::engine(format!("`{name}` cannot be cut into blocks")))
     }
 }

@@ -7,10 +7,8 @@ use rten_onnx::onnx::{
     OperatorSetIdProto, TensorProto, TensorShapeProto, TypeProto, TypeProtoTensor, ValueInfoProto,
 };
 
-use crate::{
-    blocks::{BLOCK, Blocks},
-    error::ModelFault,
-};
+use super::blocks::{BLOCK, Blocks};
+use crate::error::ModelFault;
 
 /// The domain of operators that ONNX Runtime added.
 pub(crate) const MICROSOFT: &str = "com.microsoft";
@@ -24,6 +22,7 @@ pub(crate) struct Graph {
 /// The value of a node's attribute.
 pub(crate) enum Attribute {
     Int(i64),
+    Ints(&'static [i64]),
     Float(f32),
 }
 
@@ -53,6 +52,11 @@ impl Graph {
     pub(crate) fn floats(&mut self, name: &str, shape: &[usize], data: &[f32]) {
         let bytes = data.iter().flat_map(|one| one.to_le_bytes()).collect();
         self.raw(name, DataType::FLOAT, shape, bytes);
+    }
+
+    pub(crate) fn integers(&mut self, name: &str, data: &[i64]) {
+        let bytes = data.iter().flat_map(|one| one.to_le_bytes()).collect();
+        self.raw(name, DataType::INT64, &[data.len()], bytes);
     }
 
     /// Adds a node and gives the name of its first output. Inputs that are left out are empty.
@@ -135,6 +139,10 @@ fn attribute((name, value): &(&str, Attribute)) -> AttributeProto {
         Attribute::Int(value) => {
             attribute.i = Some(*value);
             attribute.r#type = Some(AttributeType::INT);
+        }
+        Attribute::Ints(values) => {
+            attribute.ints = values.to_vec();
+            attribute.r#type = Some(AttributeType::INTS);
         }
         Attribute::Float(value) => {
             attribute.f = Some(*value);

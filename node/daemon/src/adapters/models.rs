@@ -1,0 +1,199 @@
+//! The node's models as other nodes and the control API see them.
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use pagi_api::{
+    ApiError,
+    models::{ModelTrial, ModelsView, NodeModels},
+};
+use pagi_cli::{CliError, config::Config};
+use pagi_lending::{Borrower, Lender, Lent, Link, LocalModels};
+use pagi_messages::{Did, Request};
+use pagi_swarm::Swarm;
+use pagi_twin::{
+    Mind,
+    inference::{ChatModel, Engine},
+};
+use tokio::sync::watch;
+
+/// At most so many connected nodes are asked what they offer.
+const PEERS_ASKED: usize = 64;
+/// For counting what was lent.
+const BYTES_PER_TOKEN: usize = 4;
+
+/// Joins the mind's models, lending and the network.
+pub struct ModelRoom {
+    mind: Mind,
+    link: Arc<SwarmLink>,
+    data_dir: PathBuf,
+    lenders: watch::Sender<Vec<Did>>,
+    pub(super) lender: Arc<Lender>,
+}
+
+impl ModelRoom {
+    /// Gives the mind the engine of `config`, and lends as that says.
+    pub(super) fn open(
+        me: &Did,
+        mind: &Mind,
+        swarm: &Swarm,
+        data_dir: &Path,
+        config: &Config,
+    ) -> Result<Self, CliError> {
+        let room = Self {
+            mind: mind.clone(),
+            link: Arc::new(SwarmLink(swarm.clone())),
+            data_dir: data_dir.to_owned(),
+            lenders: watch::Sender::default(),
+            lender: Lender::new(me.clone(), Arc::new(OwnModels(mind.clone()))),
+        };
+        room.apply(config)?;
+        Ok(room)
+    }
+
+    fn apply(&self, config: &Config) -> Result<(), CliError> {
+        let (lenders, borrowers) = (config.lenders()?, config.borrowers()?);
+        let engine = if lenders.is_empty() {
+            config.engine(std::env::var("PAGI_LLM_API_KEY").ok())?
+        } else {
+            let (model, count) = (config.model(None), lenders.len());
+            let borrower = Borrower::new(self.link.clone(), lenders.clone(), model.timeout);
+            Engine::with(ChatModel::borrowed(&model, count, Arc::new(borrower)))
+        };
+        self.mind.set_engine(engine);
+        self.lenders.send_replace(lenders);
+        self.lender.lend_to(borrowers.into_iter().collect());
+        Ok(())
+    }
+
+    fn own(&self) -> ModelsView {
+        ModelsView {
+            engine: self.mind.engine().to_string(),
+            installed: self.mind.model_names(),
+            lendable: self.mind.own_model().map(|model| model.name().to_owned()),
+            lends_to: self.lender.borrowers().iter().map(Did::to_string).collect(),
+            borrows_from: self.lenders.borrow().iter().map(Did::to_string).collect(),
+            peers: Vec::new(),
+        }
+    }
+}
+
+#[async_trait]
+impl NodeModels for ModelRoom {
+    async fn view(&self) -> Result<ModelsView, ApiError> {
+        let nodes = self.link.connected().await;
+        let ask = |node| pagi_lending::offer_of(&*self.link, node);
+        let asked: Vec<_> = nodes.iter().take(PEERS_ASKED).map(ask).collect();
+        let mut peers: Vec<_> = futures::future::join_all(asked)
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
+        peers.retain(|peer| peer.lends.is_some() || !peer.has.is_empty());
+        Ok(ModelsView {
+            peers,
+            ..self.own()
+        })
+    }
+
+    async fn reload(&self) -> Result<ModelsView, ApiError> {
+        let applied = Config::load(&self.data_dir).and_then(|config| self.apply(&config));
+        applied.map_err(|error| ApiError::invalid(format!("{}; {}", error.cause, error.next)))?;
+        tokio::spawn(self.mind.clone().read_ahead());
+        Ok(self.own())
+    }
+
+    async fn trial(&self) -> Result<ModelTrial, ApiError> {
+        let model = self.mind.language_model();
+        let model =
+            model.ok_or_else(|| ApiError::Conflict("no language model is in use".into()))?;
+        model
+            .trial()
+            .await
+            .map_err(|error| ApiError::Upstream(error.to_string()))
+    }
+
+    async fn file_range(&self, node: &str, cid: &str, offset: u64) -> Result<Vec<u8>, ApiError> {
+        let node: Did = node
+            .parse()
+            .map_err(|error| ApiError::invalid(format!("`node`: {error}")))?;
+        let range = pagi_lending::file_range(&*self.link, &node, cid, offset).await;
+        range.map_err(ApiError::Upstream)
+    }
+}
+
+struct SwarmLink(Swarm);
+
+impl SwarmLink {
+    async fn connected(&self) -> BTreeSet<Did> {
+        let peers = self.0.peers().await.unwrap_or_default().into_iter();
+        let members = peers.filter(|peer| peer.member && peer.admitted);
+        members
+            .filter_map(|peer| Did::from_peer_id(&peer.peer_id).ok())
+            .collect()
+    }
+}
+
+#[async_trait]
+impl Link for SwarmLink {
+    async fn request(
+        &self,
+        node: &Did,
+        body: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, String> {
+        let peer = node.peer_id().map_err(|error| error.to_string())?;
+        let reply = self
+            .0
+            .request(&peer, Request::Model.encode(&body), timeout)
+            .await;
+        reply.map_err(|error| error.to_string())
+    }
+
+    async fn is_connected(&self, node: &Did) -> bool {
+        self.connected().await.contains(node)
+    }
+}
+
+struct OwnModels(Mind);
+
+#[async_trait]
+impl LocalModels for OwnModels {
+    fn lendable(&self) -> Result<Lent, String> {
+        if self.0.stopped(None).is_some() {
+            return Err("its kill switch is pulled".into());
+        }
+        let model = self
+            .0
+            .own_model()
+            .ok_or("it has no language model of its own")?;
+        Ok(Lent {
+            name: model.name().to_owned(),
+            model: model.completions(),
+        })
+    }
+
+    fn shared(&self) -> Vec<String> {
+        let installed = self.0.models().files().installed().into_iter();
+        installed
+            .filter(|model| model.shared)
+            .map(|model| model.name)
+            .collect()
+    }
+
+    fn shared_file(&self, cid: &str) -> Option<PathBuf> {
+        self.0.models().files().shared_file(cid)
+    }
+
+    async fn lent(&self, borrower: &Did, model: &str, bytes: usize) {
+        let tokens = (bytes / BYTES_PER_TOKEN) as u64;
+        if let Err(error) = self.0.record_loan(borrower, model, tokens).await {
+            tracing::warn!(%error, "a lent answer was not logged");
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! The node that has the model.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    io::SeekFrom,
+    path::PathBuf,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use futures::StreamExt;
+use pagi_api::models::{Completions, ModelFailure, Part, Parts, PeerModels};
+use pagi_messages::Did;
+use serde_json::Value;
+use tokio::{
+    io::{AsyncReadExt, AsyncSeekExt},
+    sync::{Notify, watch},
+    time::timeout,
+};
+use uuid::Uuid;
+
+use crate::{
+    HEARTBEAT,
+    wire::{Ask, Batch, MAX_BYTES, encode},
+};
+
+/// Answers that are written at the same time for one node.
+pub(crate) const MAX_ANSWERS_PER_NODE: usize = 2;
+/// The same for all nodes together.
+const MAX_ANSWERS: usize = 4;
+/// Answers of one node that are kept, with those that have ended.
+const MAX_KEPT_PER_NODE: usize = 16;
+/// An answer that nobody asked about for this long is ended and forgotten.
+pub(crate) const ABANDONED_AFTER: Duration = Duration::from_secs(20);
+/// The most bytes of one answer, as it is sent.
+const MAX_ANSWER_BYTES: usize = 8 * 1024 * 1024;
+/// What a borrower may set in a request. It chooses neither the model nor anything else of the server.
+const BORROWER_FIELDS: [&str; 4] = ["messages", "tools", "response_format", "max_tokens"];
+
+/// A model that can be lent.
+#[derive(Clone)]
+pub struct Lent {
+    /// Its name.
+    pub name: String,
+    /// What answers.
+    pub model: Arc<dyn Completions>,
+}
+
+/// The models of the node that lends.
+#[async_trait]
+pub trait LocalModels: Send + Sync {
+    /// The language model that runs on this node or that it has a server for.
+    ///
+    /// # Errors
+    /// Why there is none now, for people.
+    fn lendable(&self) -> Result<Lent, String>;
+    /// The names of the models whose files other nodes may take.
+    fn shared(&self) -> Vec<String>;
+    /// Where one of those files is.
+    fn shared_file(&self, cid: &str) -> Option<PathBuf>;
+    /// `model` has written for `borrower`, with about so many bytes both ways.
+    async fn lent(&self, borrower: &Did, model: &str, bytes: usize);
+}
+
+/// Answers other nodes' requests about models.
+pub struct Lender {
+    me: Did,
+    models: Arc<dyn LocalModels>,
+    borrowers: watch::Sender<BTreeSet<Did>>,
+    answers: Mutex<HashMap<(Did, Uuid), Arc<Answer>>>,
+}
+
+/// An answer that is written, or waits to be fetched.
+struct Answer {
+    /// All of it so far.
+    written: watch::Sender<Batch>,
+    /// Notified whenever the borrower asks about it.
+    asked: Notify,
+    stop: Notify,
+}
+
+impl Answer {
+    fn has_ended(&self) -> bool {
+        let written = self.written.borrow();
+        written.failure.is_some() || written.parts.last() == Some(&Part::Done)
+    }
+
+    /// The parts from `from` on, as soon as there are some or a heartbeat is due.
+    async fn next(&self, from: usize) -> Batch {
+        self.asked.notify_one();
+        let mut written = self.written.subscribe();
+        let is_news = |all: &Batch| all.parts.len() > from || all.failure.is_some();
+        let _ = timeout(HEARTBEAT, written.wait_for(is_news)).await;
+        let all = written.borrow();
+        let mut bytes = 0;
+        let fits = |part: &&Part| {
+            bytes += encode(part).len() + 1;
+            bytes <= MAX_BYTES
+        };
+        let parts: Vec<Part> = all
+            .parts
+            .iter()
+            .skip(from)
+            .take_while(fits)
+            .cloned()
+            .collect();
+        let is_all = from.saturating_add(parts.len()) >= all.parts.len();
+        Batch {
+            model: all.model.clone(),
+            failure: all.failure.clone().filter(|_| is_all),
+            parts,
+        }
+    }
+
+    /// Keeps what the model writes, up to its end.
+    async fn write(&self, mut parts: Parts) -> Result<(), ModelFailure> {
+        let (mut bytes, mut is_finished) = (0, false);
+        while let Some(part) = parts.next().await {
+            let part = part?;
+            let size = encode(&part).len();
+            bytes += size;
+            if size >= MAX_BYTES || bytes > MAX_ANSWER_BYTES {
+                return Err(ModelFailure::Refused(
+                    "the answer is too long to be sent".into(),
+                ));
+            }
+            match &part {
+                Part::Done => {
+                    is_finished = true;
+                    break;
+                }
+                Part::Chunk(chunk) if is_blank(chunk) => continue,
+                Part::Chunk(chunk) => is_finished |= finishes(chunk),
+                Part::Restart | Part::Source(_) => {}
+            }
+            self.written.send_modify(|all| all.parts.push(part));
+        }
+        if !is_finished {
+            return Err(ModelFailure::Unavailable(
+                "its model stopped in the middle of the answer".into(),
+            ));
+        }
+        self.written.send_modify(|all| all.parts.push(Part::Done));
+        Ok(())
+    }
+
+    async fn abandoned(&self) {
+        while timeout(ABANDONED_AFTER, self.asked.notified())
+            .await
+            .is_ok()
+        {}
+    }
+}
+
+/// Whether a chunk only names the role. To send it would make the first word wait for the next request.
+fn is_blank(chunk: &Value) -> bool {
+    let says = |(name, value): (&String, &Value)| name != "role" && !value.is_null() && value != "";
+    let delta = chunk.pointer("/choices/0/delta").and_then(Value::as_object);
+    delta.is_some_and(|delta| !delta.iter().any(says)) && !finishes(chunk)
+}
+
+/// Whether a chunk says that the answer is whole. Some servers send no `[DONE]` after it.
+fn finishes(chunk: &Value) -> bool {
+    let choice = &chunk["choices"][0];
+    !choice["finish_reason"].is_null() || choice["message"].is_object()
+}
+
+impl Lender {
+    /// A lender on the node `me`. It lends to nobody yet.
+    #[must_use]
+    pub fn new(me: Did, models: Arc<dyn LocalModels>) -> Arc<Self> {
+        Arc::new(Self {
+            me,
+            models,
+            borrowers: watch::Sender::default(),
+            answers: Mutex::default(),
+        })
+    }
+
+    /// Lends to these nodes from now on. Answers for any other node end.
+    pub fn lend_to(&self, nodes: BTreeSet<Did>) {
+        self.borrowers.send_replace(nodes);
+    }
+
+    /// The nodes it lends to.
+    #[must_use]
+    pub fn borrowers(&self) -> BTreeSet<Did> {
+        self.borrowers.borrow().clone()
+    }
+
+    /// The reply to a request of the member `node`; none where `body` is no [`Ask`].
+    pub async fn reply(self: &Arc<Self>, node: &Did, body: &[u8]) -> Option<Vec<u8>> {
+        let may_borrow = self.borrowers.borrow().contains(node);
+        Some(match serde_json::from_slice(body).ok()? {
+            Ask::Offer => encode(&PeerModels {
+                node: self.me.to_string(),
+                lends: self
+                    .models
+                    .lendable()
+                    .ok()
+                    .filter(|_| may_borrow)
+                    .map(|lent| lent.name),
+                has: self.models.shared(),
+            }),
+            Ask::File { cid, offset } => self.range(&cid, offset).await.unwrap_or_default(),
+            Ask::Start { .. } | Ask::Next { .. } if !may_borrow => {
+                encode(&Batch::unavailable(format!(
+                    "it does not lend its model to this node: `pagi model lend {node}` there does"
+                )))
+            }
+            Ask::Start { id, request, begun } => {
+                match self.start((node.clone(), id), request, begun) {
+                    Ok(answer) => encode(&answer.next(0).await),
+                    Err(why) => encode(&Batch::unavailable(why)),
+                }
+            }
+            Ask::Next { id, from } => match self.find(node, id) {
+                Some(answer) => encode(&answer.next(from).await),
+                None => encode(&Batch::unavailable("it no longer has the answer")),
+            },
+            Ask::Stop { id } => {
+                if let Some(answer) = self.answers().remove(&(node.clone(), id)) {
+                    answer.stop.notify_one();
+                }
+                Vec::new()
+            }
+        })
+    }
+
+    fn answers(&self) -> MutexGuard<'_, HashMap<(Did, Uuid), Arc<Answer>>> {
+        self.answers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn find(&self, node: &Did, id: Uuid) -> Option<Arc<Answer>> {
+        self.answers().get(&(node.clone(), id)).cloned()
+    }
+
+    fn start(
+        self: &Arc<Self>,
+        key: (Did, Uuid),
+        request: Value,
+        begun: String,
+    ) -> Result<Arc<Answer>, String> {
+        let Value::Object(mut request) = request else {
+            return Err("the request is no JSON object".into());
+        };
+        request.retain(|name, _| BORROWER_FIELDS.contains(&name.as_str()));
+        let Lent { name, model } = self.models.lendable()?;
+        let mut answers = self.answers();
+        if let Some(answer) = answers.get(&key) {
+            return Ok(answer.clone());
+        }
+        let open = answers.iter().filter(|(_, answer)| !answer.has_ended());
+        let open: Vec<&Did> = open.map(|((node, _), _)| node).collect();
+        if open.len() >= MAX_ANSWERS
+            || open.iter().filter(|node| ***node == key.0).count() >= MAX_ANSWERS_PER_NODE
+            || answers.keys().filter(|(node, _)| *node == key.0).count() >= MAX_KEPT_PER_NODE
+        {
+            return Err("its model is busy with other answers".into());
+        }
+        let answer = Arc::new(Answer {
+            written: watch::Sender::new(Batch {
+                model: name,
+                ..Batch::default()
+            }),
+            asked: Notify::new(),
+            stop: Notify::new(),
+        });
+        answers.insert(key.clone(), answer.clone());
+        let asked = encode(&request).len();
+        let parts = model.complete(request.into(), begun);
+        tokio::spawn(self.clone().serve(key, answer.clone(), parts, asked));
+        Ok(answer)
+    }
+
+    /// Has the model write, and keeps the answer until the borrower is done with it. `asked` is the request's bytes.
+    async fn serve(
+        self: Arc<Self>,
+        key: (Did, Uuid),
+        answer: Arc<Answer>,
+        parts: Parts,
+        asked: usize,
+    ) {
+        let mut borrowers = self.borrowers.subscribe();
+        let work = async {
+            if let Err(failure) = answer.write(parts).await {
+                answer
+                    .written
+                    .send_modify(|all| all.failure = Some(failure));
+            }
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            () = work => {}
+            () = answer.stop.notified() => {}
+            () = answer.abandoned() => {}
+            _ = borrowers.wait_for(|nodes| !nodes.contains(&key.0)) => {}
+        }
+        self.answers().remove(&key);
+        let Batch { model, parts, .. } = answer.written.borrow().clone();
+        let written: usize = parts
+            .iter()
+            .filter_map(crate::borrower::text_of)
+            .map(str::len)
+            .sum();
+        self.models.lent(&key.0, &model, asked + written).await;
+    }
+
+    async fn range(&self, cid: &str, offset: u64) -> Option<Vec<u8>> {
+        let path = self.models.shared_file(cid)?;
+        let mut file = tokio::fs::File::open(path).await.ok()?;
+        file.seek(SeekFrom::Start(offset)).await.ok()?;
+        let mut bytes = Vec::with_capacity(MAX_BYTES);
+        file.take(MAX_BYTES as u64)
+            .read_to_end(&mut bytes)
+            .await
+            .ok()?;
+        Some(bytes)
+    }
+}

@@ -1,0 +1,164 @@
+//! A model server and the model in the node, each as something that answers chat requests.
+
+use futures::{
+    StreamExt, TryStreamExt,
+    stream::{self, BoxStream},
+};
+use pagi_api::models::{Completions, ModelFailure, Part, Parts};
+use pagi_model::{Completion, End, ModelFault, Models};
+use serde_json::{Value, json};
+
+use super::{
+    ModelError,
+    server::{Answer, Server, complaint, words},
+};
+
+/// The parts of an answer. It ends without [`Part::Done`] where the connection did.
+pub(super) type Streamed = BoxStream<'static, Result<Part, ModelError>>;
+
+/// An answer of a server that is being read.
+struct Reading {
+    server: Server,
+    answer: Answer,
+    /// The request, for as long as it may be sent again without streaming.
+    request: Option<Value>,
+}
+
+impl Reading {
+    async fn next(&mut self) -> Result<Option<Part>, ModelError> {
+        loop {
+            let part = self.answer.next().await?;
+            if let Some(Part::Chunk(chunk)) = &part {
+                // What tells of an error in place of an answer, or of the rest of one.
+                if let Some(complaint) = complaint(chunk) {
+                    return Err(ModelError::Refused {
+                        url: self.server.base.clone(),
+                        cause: words(complaint),
+                    });
+                }
+                self.request
+                    .take_if(|_| chunk.pointer("/choices/0").is_some());
+                return Ok(part);
+            }
+            // A server that cannot stream may say nothing at all when it is asked to.
+            let Some(mut request) = self.request.take() else {
+                return Ok(part);
+            };
+            request["stream"] = json!(false);
+            self.answer = self.server.ask(&request).await?;
+        }
+    }
+}
+
+impl Server {
+    /// Sends a request to the server's model, and gives the answer as it comes.
+    pub(super) async fn parts(&self, mut request: Value) -> Result<Streamed, ModelError> {
+        request["model"] = json!(self.model);
+        request["stream"] = json!(true);
+        let reading = Reading {
+            answer: self.ask(&request).await?,
+            server: self.clone(),
+            request: Some(request),
+        };
+        let next = |mut reading: Reading| async move {
+            Ok(reading.next().await?.map(|part| (part, reading)))
+        };
+        Ok(stream::try_unfold(reading, next).boxed())
+    }
+}
+
+/// Has a model go on with the text `begun`.
+fn continued(request: &mut Value, begun: &str) {
+    if let Some(messages) = request["messages"]
+        .as_array_mut()
+        .filter(|_| !begun.is_empty())
+    {
+        messages.push(json!({"role": "assistant", "content": begun}));
+    }
+}
+
+impl Completions for Server {
+    fn complete(&self, mut request: Value, begun: String) -> Parts {
+        let server = self.clone();
+        let parts = async move {
+            // Other servers take a last message of the assistant as finished, and say something new.
+            let restarts = !begun.is_empty() && server.ollama().await.is_none();
+            if !restarts {
+                continued(&mut request, &begun);
+            }
+            let restart = stream::iter(restarts.then_some(Ok(Part::Restart)));
+            Ok(restart.chain(server.parts(request).await?))
+        };
+        stream::once(parts)
+            .try_flatten()
+            .map_err(for_borrower)
+            .boxed()
+    }
+}
+
+/// What another node learns of a failure. The server's address is not its business.
+fn for_borrower(error: ModelError) -> ModelFailure {
+    let is_about_tools = error.is_about_tools();
+    match error {
+        ModelError::Refused { cause, .. } if is_about_tools => ModelFailure::Refused(cause),
+        ModelError::Refused { cause, .. } => {
+            ModelFailure::Unavailable(format!("its model server refused: {cause}"))
+        }
+        _ => ModelFailure::Unavailable("its model server does not answer".into()),
+    }
+}
+
+/// The language model that runs in the node.
+pub(super) struct BuiltIn(pub(super) Models);
+
+impl Completions for BuiltIn {
+    fn complete(&self, mut request: Value, begun: String) -> Parts {
+        continued(&mut request, &begun);
+        let models = self.0.clone();
+        let (send, mut parts) = tokio::sync::mpsc::unbounded_channel();
+        let (texts, reader) = (send.clone(), send.clone());
+        let written = async move {
+            let completion = models.text(move |language, stopped| {
+                let mut on_text = |text: &str| {
+                    // The reader may be gone; then `stopped` says so.
+                    let _ = texts.send(Ok(Part::Chunk(
+                        json!({"choices": [{"delta": {"content": text}}]}),
+                    )));
+                };
+                language.complete(&request, &mut on_text, stopped)
+            });
+            let _ = send.send(completion.await.map(last_chunk).map_err(failure));
+        };
+        tokio::spawn(async move {
+            tokio::select! {
+                () = written => {}
+                () = reader.closed() => {}
+            }
+        });
+        stream::poll_fn(move |context| parts.poll_recv(context)).boxed()
+    }
+}
+
+fn last_chunk(completion: Completion) -> Part {
+    let calls = completion.calls.iter().enumerate();
+    let calls: Value = calls
+        .map(|(index, call)| json!({"index": index, "function": call}))
+        .collect();
+    let reason = match completion.end {
+        End::Said => "stop",
+        End::Limit => "length",
+    };
+    Part::Chunk(json!({
+        "choices": [{"delta": {"tool_calls": calls}, "finish_reason": reason}],
+        "usage": {"prompt_tokens": completion.prompt_tokens, "completion_tokens": completion.answer_tokens},
+    }))
+}
+
+fn failure(fault: ModelFault) -> ModelFailure {
+    match fault {
+        ModelFault::TooLong { .. } | ModelFault::Schema(_) | ModelFault::NoText => {
+            ModelFailure::Refused(fault.to_string())
+        }
+        _ => ModelFailure::Unavailable(fault.to_string()),
+    }
+}
