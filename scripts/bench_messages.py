@@ -8,7 +8,6 @@ BENCH its benchmark; `bench_messages.sh` builds both.
 
 import asyncio
 import base64
-import copy
 import hashlib
 import json
 import pathlib
@@ -57,7 +56,7 @@ def identity(seed):
     """A DID document as our side makes it, and the agreement secret that belongs to it."""
     made = subprocess.run([ENVELOPE, "identity", seed.hex()], capture_output=True, text=True, check=True)
     document = json.loads(made.stdout)
-    method = document["keyAgreement"][0]
+    method = document["verificationMethod"][1]
     digest = bytearray(hashlib.sha512(seed).digest()[:32])
     digest[0] &= 248
     digest[31] = (digest[31] & 127) | 64
@@ -71,10 +70,6 @@ def identity(seed):
             format=VerificationMaterialFormat.JWK, value=json.dumps(value)
         ),
     )
-    # The library looks for methods in `verificationMethod` alone.
-    document = copy.deepcopy(document)
-    document["verificationMethod"] += document["keyAgreement"]
-    document["keyAgreement"] = [method["id"]]
     return DIDDoc.deserialize(document), secret
 
 

@@ -19,7 +19,7 @@ const credential = JSON.parse(readFileSync(0, 'utf8'));
 const quads = await jsonld.canonize(credential, {
   algorithm: 'RDFC-1.0', format: 'application/n-quads', documentLoader, safe: true
 });
-for(const term of ['reputation_score', 'contributions', 'ReputationCredential']) {
+for(const term of ['reputationScore', 'contributions', 'PAGIReputationCredential']) {
   if(!quads.includes(`<urn:pagi:credentials#${term}>`)) {
     throw new Error(`${term} is lost`);
   }

@@ -139,7 +139,7 @@ for(const name of ['rdfc', '2020']) {
   };
   const reasons = new Set();
   const FAILURES = [
-    ['a changed claim', bent(c => { c.credentialSubject.reputation_score = 1; }), 'signature'],
+    ['a changed claim', bent(c => { c.credentialSubject.reputationScore = 1; }), 'signature'],
     ['an unmapped term', bent(c => { c.credentialSubject.trustMe = true; }), 'trustMe'],
     ['another issuer', bent(c => { c.issuer = mallory.controller; }), 'issued by'],
     ['an expired one', make(NOW - 5000, NOW - 1000, 3), 'valid until'],

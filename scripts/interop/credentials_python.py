@@ -78,7 +78,7 @@ for score, contributions in CASES:
     check(f"ours -> python, {score}", holds(credential))
     check(f"python -> ours, {score}, written down anew",
           ours("verify", str(FROM), stdin=json.dumps(credential, sort_keys=True, indent=3)) is not None)
-    credential["credentialSubject"]["reputation_score"] = 5
+    credential["credentialSubject"]["reputationScore"] = 5
     check(f"ours -> python, {score}, changed", not holds(credential))
     check(f"python -> ours, {score}, changed",
           ours("verify", str(FROM), stdin=json.dumps(credential)) is None)

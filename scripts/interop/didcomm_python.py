@@ -6,7 +6,6 @@ the same two did:key identities; the Python side reads the DID documents that ou
 
 import asyncio
 import base64
-import copy
 import hashlib
 import json
 import subprocess
@@ -60,7 +59,7 @@ def jwk(kid, curve, private, public):
 def identity(seed):
     """The DID document our side prints, and the secrets that belong to it, made by other means."""
     document = json.loads(ours("identity", seed.hex())[0])
-    agreement = document["keyAgreement"][0]
+    agreement = document["verificationMethod"][1]
     signing = Ed25519PrivateKey.from_private_bytes(seed)
     digest = bytearray(hashlib.sha512(seed).digest()[:32])
     digest[0] &= 248
@@ -74,22 +73,13 @@ def identity(seed):
     return document, secrets
 
 
-def referenced(document):
-    """The same document with the embedded key agreement method referenced instead: DID Core allows both,
-    but the library looks for methods in `verificationMethod` alone."""
-    document = copy.deepcopy(document)
-    document["verificationMethod"] += document["keyAgreement"]
-    document["keyAgreement"] = [method["id"] for method in document["keyAgreement"]]
-    return DIDDoc.deserialize(document)
-
-
 async def main():
     (alice_doc, alice_secrets), (bob_doc, bob_secrets) = identity(ALICE_SEED), identity(BOB_SEED)
     alice, bob = alice_doc["id"], bob_doc["id"]
     resolvers = ResolversConfig(
         secrets_resolver=SecretsResolverInMemory(alice_secrets + bob_secrets),
         did_resolver=DIDResolverInMemory(
-            [referenced(document) for document in (alice_doc, bob_doc)]
+            [DIDDoc.deserialize(document) for document in (alice_doc, bob_doc)]
         ),
     )
     now = int(time.time())

@@ -38,6 +38,10 @@ def aims(options, url):
 
         def pagi(node, *words):
             subprocess.run([options.pagi, "--data-dir", node.folder, *words], check=True)
+        for node in swarm.nodes:
+            # On two cores Ollama takes minutes to read the long goal.
+            with open(f"{node.folder}/config.toml", "w") as config:
+                config.write("[inference]\ntimeout_s = 1800\n")
         pagi(desk, "model", "use", NAME, "--url", url)
         pagi(desk, "model", "lend", laptop.did)
         wait_for("the offer", lambda: laptop.get("/models")["peers"])

@@ -28,13 +28,32 @@ pub struct Fetch {
     pub max_bytes: Option<u64>,
 }
 
-/// Whether something that is stored is pinned, and as what.
+/// How a file is stored, and whether it is pinned.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keep {
     /// Whether it is pinned.
     pub pin: bool,
     /// What the pin is called.
     pub name: Option<String>,
+    /// How it is cut into blocks.
+    pub profile: CidProfile,
+}
+
+/// How content is cut into blocks, which decides its CID (IPIP-499).
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema,
+)]
+pub enum CidProfile {
+    /// As Kubo's `ipfs add --cid-version=1`.
+    #[default]
+    #[serde(rename = "kubo-cid-v1")]
+    KuboV1,
+    /// As Kubo's `ipfs add` by itself: CIDs that begin with `Qm`.
+    #[serde(rename = "unixfs-v0-2015")]
+    V0Of2015,
+    /// As Helia does it: chunks of 1 MiB.
+    #[serde(rename = "unixfs-v1-2025")]
+    V1Of2025,
 }
 
 /// Something that was added.
@@ -61,6 +80,9 @@ pub struct AddFolder {
     /// What the pin is called.
     #[serde(default)]
     pub name: Option<String>,
+    /// How it is laid out.
+    #[serde(default)]
+    pub profile: CidProfile,
 }
 
 /// An entry of a folder to be made: either `cid` or `symlink`.

@@ -276,12 +276,20 @@ pub async fn prompt(prompt: &str) -> anyhow::Result<String> {
 
 /// As [`prompt`]; `None` at the end of the input.
 pub async fn line(prompt: &str) -> anyhow::Result<Option<String>> {
+    type Reading = tokio::task::JoinHandle<std::io::Result<Option<String>>>;
+    // A read cannot be ended, so one that Ctrl-C left behind gives the next line.
+    static READING: tokio::sync::Mutex<Option<Reading>> = tokio::sync::Mutex::const_new(None);
+    let mut reading = READING.lock().await;
+    // What was typed before this prompt is no answer to it.
+    reading.take_if(|reading| reading.is_finished());
     write_stderr_part(prompt);
-    let line = tokio::task::spawn_blocking(|| std::io::stdin().lines().next().transpose());
-    tokio::select! {
-        line = line => Ok(line??),
-        Ok(()) = tokio::signal::ctrl_c() => Err(interrupted().into()),
-    }
+    let read = || tokio::task::spawn_blocking(|| std::io::stdin().lines().next().transpose());
+    let line = tokio::select! {
+        line = reading.get_or_insert_with(read) => line,
+        Ok(()) = tokio::signal::ctrl_c() => return Err(interrupted().into()),
+    };
+    *reading = None;
+    Ok(line??)
 }
 
 /// Puts a call or a question to the user; `None` if they leave it for later.

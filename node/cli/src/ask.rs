@@ -17,6 +17,9 @@ use crate::{
     render,
 };
 
+/// The exit code after Ctrl-C.
+const INTERRUPTED: u8 = 130;
+
 /// `pagi ask`.
 #[derive(Debug, Args)]
 pub struct AskArgs {
@@ -86,7 +89,7 @@ pub async fn ask(args: AskArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     if let Some(goal) = goal {
         return tokio::select! {
-            reached = reach(&client, &path, request(goal), ctx) => reached,
+            reached = reach(&client, &path, request(goal), Live::new(ctx, ctx.quiet)) => reached,
             Ok(()) = tokio::signal::ctrl_c() => Err(left_alone().into()),
         };
     }
@@ -101,27 +104,25 @@ async fn converse(
     ctx: &Context,
 ) -> anyhow::Result<()> {
     ctx.note("Type a goal. Ctrl-C stops the twin's goals under way; Ctrl-D ends the conversation.");
-    // The steps would bury the conversation.
-    let answers = Context {
-        quiet: ctx.verbose == 0,
-        ..ctx.clone()
-    };
     while let Some(line) = approvals::line("> ").await? {
         let Ok(goal) = whole(&[line]) else {
             continue;
         };
+        // The steps would bury the conversation.
+        let live = Live::new(ctx, ctx.verbose == 0);
         let ended = tokio::select! {
-            ended = reach(client, path, request(goal), &answers) => ended,
-            Ok(()) = tokio::signal::ctrl_c() => {
-                let _: serde_json::Value = client.post(&format!("{path}/stop"), &serde_json::json!({})).await?;
-                ctx.note("\nstopped");
-                continue;
-            }
+            ended = reach(client, path, request(goal), live) => ended,
+            Ok(()) = tokio::signal::ctrl_c() => Err(left_alone().into()),
         };
         match ended
             .as_ref()
             .map_err(anyhow::Error::downcast_ref::<CliError>)
         {
+            Err(Some(error)) if error.code == INTERRUPTED => {
+                let stop = format!("{path}/stop");
+                let _: serde_json::Value = client.post(&stop, &serde_json::json!({})).await?;
+                ctx.note("\nstopped");
+            }
             // The answer has said why the goal was not reached.
             Err(Some(error)) if error.reported => {}
             Err(Some(error)) if error.status.is_some() => {
@@ -139,14 +140,15 @@ async fn reach(
     client: &Client,
     path: &str,
     request: GoalRequest,
-    ctx: &Context,
+    live: Live<'_>,
 ) -> anyhow::Result<()> {
+    let ctx = live.ctx;
     let mut stream = client.post_stream(path, &request).await?;
-    let outcome = crate::mcp::attend(client, ctx, watch(client, &mut stream, ctx)).await?;
+    let outcome = crate::mcp::attend(client, ctx, watch(client, &mut stream, &live)).await?;
     if ctx.json {
         ctx.document(&outcome)?;
     } else {
-        ctx.print(&ending(&outcome, ctx.quiet))?;
+        ctx.print(&ending(&outcome, live.is_brief))?;
     }
     if !outcome.approvals.is_empty() {
         if approvals::ask_now(client, &outcome.approvals, ctx).await? {
@@ -175,7 +177,7 @@ async fn reach(
 /// The user pressed Ctrl-C: the node works on, since what it has begun may not be left half done.
 fn left_alone() -> CliError {
     CliError {
-        code: 130,
+        code: INTERRUPTED,
         ..CliError::new(
             "the goal goes on in the node, without anybody watching",
             "`pagi events --follow` shows what it does and how it ends",
@@ -187,9 +189,8 @@ fn left_alone() -> CliError {
 async fn watch(
     client: &Client,
     stream: &mut SseStream,
-    ctx: &Context,
+    live: &Live<'_>,
 ) -> anyhow::Result<Interaction> {
-    let live = Live::new(ctx);
     let mut in_text = false;
     while let Some(event) = stream.next().await? {
         match event.event.as_str() {
@@ -232,12 +233,18 @@ struct Live<'a> {
     ctx: &'a Context,
     /// A model's text is worth showing as it is written only to someone who watches.
     shows_text: bool,
+    /// The answer is shown without its steps and figures.
+    is_brief: bool,
 }
 
 impl<'a> Live<'a> {
-    fn new(ctx: &'a Context) -> Self {
+    fn new(ctx: &'a Context, is_brief: bool) -> Self {
         let shows_text = !ctx.quiet && !ctx.json && std::io::stderr().is_terminal();
-        Self { ctx, shows_text }
+        Self {
+            ctx,
+            shows_text,
+            is_brief,
+        }
     }
 
     /// A step: on stdout for a person, on stderr with `--json -v`.
@@ -254,7 +261,7 @@ impl<'a> Live<'a> {
                 }
             }
         }
-        if self.ctx.quiet {
+        if self.ctx.quiet || self.is_brief {
             Ok(())
         } else if !self.ctx.json {
             self.ctx.print(&text)

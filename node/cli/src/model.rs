@@ -45,7 +45,7 @@ pub struct UseArgs {
     /// The server that has it; not needed for one on this machine
     #[arg(long, value_name = "URL")]
     url: Option<String>,
-    /// A node that lends it: a DID or peer id, or the name of a twin there; further ones take over
+    /// A node that lends it: a DID or peer id, or among invited nodes the name of a twin there; further ones take over
     #[arg(long = "peer", value_name = "NODE", conflicts_with = "url")]
     peers: Vec<String>,
 }

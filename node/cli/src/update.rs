@@ -87,15 +87,14 @@ pub async fn update(
         } => {
             let client = ctx.client()?;
             let node: NodeInfo = client.get("/status").await?;
-            let cid = crate::ipfs::add::upload(
-                &client,
-                &file,
-                true,
-                Some(&format!("pagi {version}")),
-                drop,
-            )
-            .await?
-            .cid;
+            let keep = pagi_api::content::Keep {
+                pin: true,
+                name: Some(format!("pagi {version}")),
+                ..Default::default()
+            };
+            let cid = crate::ipfs::add::upload(&client, &file, &keep, drop)
+                .await?
+                .cid;
             let release: NewRelease = client
                 .post(
                     "/updates/releases",

@@ -39,6 +39,7 @@ const QUEUED_PARTS: usize = 64;
 #[derive(Clone)]
 pub struct Borrower {
     link: Arc<dyn Link>,
+    model: String,
     /// The one that answered last is first: it has the conversation in its cache.
     lenders: Arc<Mutex<Vec<Did>>>,
     /// The longest silence of a model whose node is alive.
@@ -98,17 +99,18 @@ impl Drop for Loan {
 }
 
 impl Borrower {
-    /// Borrows from `lenders`, and from no other node. A model may be silent for `patience`.
+    /// Borrows `model` from `lenders`, and from no other node. A model may be silent for `patience`.
     #[must_use]
-    pub fn new(link: Arc<dyn Link>, lenders: Vec<Did>, patience: Duration) -> Self {
+    pub fn new(link: Arc<dyn Link>, model: &str, lenders: Vec<Did>, patience: Duration) -> Self {
         Self {
             link,
+            model: model.to_owned(),
             lenders: Arc::new(Mutex::new(lenders)),
             patience,
         }
     }
 
-    /// Whom to ask, and how long to wait for each: those that are connected briefly, then all with patience.
+    /// The nodes to ask, and how long to wait for each: those that are connected briefly, then all with patience.
     async fn attempts(&self) -> Vec<(Did, Duration)> {
         let lenders = self
             .lenders
@@ -173,6 +175,7 @@ impl Borrower {
         };
         let start = encode(&Ask::Start {
             id: loan.id,
+            model: self.model.clone(),
             request: request.clone(),
             begun: if continues {
                 received.text.clone()
@@ -219,7 +222,13 @@ impl Borrower {
             if let Some(failure) = batch.failure {
                 return Err(failure);
             }
-            if news_at.elapsed() > self.patience || bytes > MAX_ANSWER_BYTES {
+            if news_at.elapsed() > self.patience {
+                return Err(ModelFailure::Unavailable(format!(
+                    "its model said nothing for {} s; `timeout_s` under [inference] in the configuration gives it longer",
+                    self.patience.as_secs()
+                )));
+            }
+            if bytes > MAX_ANSWER_BYTES {
                 return Err(ModelFailure::Unavailable(
                     "its model does not come to an end".into(),
                 ));

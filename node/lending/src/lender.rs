@@ -16,7 +16,7 @@ use serde_json::Value;
 use tokio::{
     io::{AsyncReadExt, AsyncSeekExt},
     sync::{Notify, watch},
-    time::timeout,
+    time::{Instant, timeout},
 };
 use uuid::Uuid;
 
@@ -35,6 +35,9 @@ const MAX_KEPT_PER_NODE: usize = 16;
 pub(crate) const ABANDONED_AFTER: Duration = Duration::from_secs(20);
 /// The most bytes of one answer, as it is sent.
 const MAX_ANSWER_BYTES: usize = 8 * 1024 * 1024;
+/// The most bytes of model files that all other nodes together get in a day, so that none can use up the line.
+pub(crate) const MAX_FILE_BYTES_PER_DAY: u64 = 8 * 1024 * 1024 * 1024;
+pub(crate) const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// What a borrower may set in a request. It chooses neither the model nor anything else of the server.
 const BORROWER_FIELDS: [&str; 4] = ["messages", "tools", "response_format", "max_tokens"];
 
@@ -55,6 +58,8 @@ pub trait LocalModels: Send + Sync {
     /// # Errors
     /// Why there is none now, for people.
     fn lendable(&self) -> Result<Lent, String>;
+    /// Whether the node's kill switch is pulled.
+    fn is_stopped(&self) -> bool;
     /// The names of the models whose files other nodes may take.
     fn shared(&self) -> Vec<String>;
     /// Where one of those files is.
@@ -69,6 +74,8 @@ pub struct Lender {
     models: Arc<dyn LocalModels>,
     borrowers: watch::Sender<BTreeSet<Did>>,
     answers: Mutex<HashMap<(Did, Uuid), Arc<Answer>>>,
+    /// When the day began, and how many bytes of files were given since.
+    pub(crate) given: Mutex<(Instant, u64)>,
 }
 
 /// An answer that is written, or waits to be fetched.
@@ -166,6 +173,26 @@ fn finishes(chunk: &Value) -> bool {
     !choice["finish_reason"].is_null() || choice["message"].is_object()
 }
 
+/// Whether a request needs nothing but the model. A server would fetch an address or run a tool of its own with
+/// the lender's network and key.
+fn is_self_contained(request: &Value) -> bool {
+    fn list(value: &Value) -> impl Iterator<Item = &Value> {
+        value.as_array().into_iter().flatten()
+    }
+    let is_inline = |part: &Value| match part["type"].as_str() {
+        Some("text") => true,
+        Some("image_url") => part["image_url"]["url"]
+            .as_str()
+            .is_some_and(|url| url.starts_with("data:")),
+        _ => false,
+    };
+    let is_plain = |message: &Value| {
+        !message["content"].is_object() && list(&message["content"]).all(is_inline)
+    };
+    list(&request["messages"]).all(is_plain)
+        && list(&request["tools"]).all(|tool| tool["type"] == "function")
+}
+
 impl Lender {
     /// A lender on the node `me`. It lends to nobody yet.
     #[must_use]
@@ -175,6 +202,7 @@ impl Lender {
             models,
             borrowers: watch::Sender::default(),
             answers: Mutex::default(),
+            given: Mutex::new((Instant::now(), 0)),
         })
     }
 
@@ -199,7 +227,7 @@ impl Lender {
                     .models
                     .lendable()
                     .ok()
-                    .filter(|_| may_borrow)
+                    .filter(|_| may_borrow && !self.models.is_stopped())
                     .map(|lent| lent.name),
                 has: self.models.shared(),
             }),
@@ -209,20 +237,25 @@ impl Lender {
                     "it does not lend its model to this node: `pagi model lend {node}` there does"
                 )))
             }
-            Ask::Start { id, request, begun } => {
-                match self.start((node.clone(), id), request, begun) {
-                    Ok(answer) => encode(&answer.next(0).await),
-                    Err(why) => encode(&Batch::unavailable(why)),
-                }
+            Ask::Start {
+                id,
+                model,
+                request,
+                begun,
+            } => match self.start((node.clone(), id), &model, request, begun) {
+                Ok(answer) => encode(&answer.next(0).await),
+                Err(why) => encode(&Batch::unavailable(why)),
+            },
+            Ask::Next { id, .. } if self.models.is_stopped() => {
+                self.stop(node, id);
+                encode(&Batch::unavailable("its kill switch is pulled"))
             }
             Ask::Next { id, from } => match self.find(node, id) {
                 Some(answer) => encode(&answer.next(from).await),
                 None => encode(&Batch::unavailable("it no longer has the answer")),
             },
             Ask::Stop { id } => {
-                if let Some(answer) = self.answers().remove(&(node.clone(), id)) {
-                    answer.stop.notify_one();
-                }
+                self.stop(node, id);
                 Vec::new()
             }
         })
@@ -232,6 +265,12 @@ impl Lender {
         self.answers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn stop(&self, node: &Did, id: Uuid) {
+        if let Some(answer) = self.answers().remove(&(node.clone(), id)) {
+            answer.stop.notify_one();
+        }
+    }
+
     fn find(&self, node: &Did, id: Uuid) -> Option<Arc<Answer>> {
         self.answers().get(&(node.clone(), id)).cloned()
     }
@@ -239,14 +278,26 @@ impl Lender {
     fn start(
         self: &Arc<Self>,
         key: (Did, Uuid),
+        wanted: &str,
         request: Value,
         begun: String,
     ) -> Result<Arc<Answer>, String> {
+        if !is_self_contained(&request) {
+            return Err("it takes only text, pictures in the request itself, and functions".into());
+        }
         let Value::Object(mut request) = request else {
             return Err("the request is no JSON object".into());
         };
         request.retain(|name, _| BORROWER_FIELDS.contains(&name.as_str()));
+        if self.models.is_stopped() {
+            return Err("its kill switch is pulled".into());
+        }
         let Lent { name, model } = self.models.lendable()?;
+        if name != wanted {
+            return Err(format!(
+                "it lends `{name}` now, which `pagi model use` can take"
+            ));
+        }
         let mut answers = self.answers();
         if let Some(answer) = answers.get(&key) {
             return Ok(answer.clone());
@@ -316,6 +367,11 @@ impl Lender {
             .read_to_end(&mut bytes)
             .await
             .ok()?;
-        Some(bytes)
+        let mut given = self.given.lock().unwrap_or_else(PoisonError::into_inner);
+        if given.0.elapsed() >= DAY {
+            *given = (Instant::now(), 0);
+        }
+        given.1 = given.1.saturating_add(bytes.len() as u64);
+        (given.1 <= MAX_FILE_BYTES_PER_DAY).then_some(bytes)
     }
 }

@@ -3,7 +3,10 @@
 use std::{
     collections::{BTreeSet, HashMap},
     path::PathBuf,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -18,7 +21,7 @@ use crate::{
     Borrower, Lender, Lent, Link, LocalModels,
     borrower::{LAST_RESORT_TIMEOUT, text_of},
     file_range,
-    lender::{ABANDONED_AFTER, MAX_ANSWERS_PER_NODE},
+    lender::{ABANDONED_AFTER, DAY, MAX_ANSWERS_PER_NODE, MAX_FILE_BYTES_PER_DAY},
     offer_of,
     wire::MAX_BYTES,
 };
@@ -43,6 +46,7 @@ struct Model {
     /// Each running answer holds a clone.
     running: Arc<()>,
     file: Option<PathBuf>,
+    is_stopped: AtomicBool,
 }
 
 impl Completions for Model {
@@ -83,6 +87,9 @@ impl LocalModels for Local {
             name: "counter".into(),
             model: self.0.clone(),
         })
+    }
+    fn is_stopped(&self) -> bool {
+        self.0.is_stopped.load(Ordering::Relaxed)
     }
     fn shared(&self) -> Vec<String> {
         vec!["public".into()]
@@ -150,7 +157,7 @@ impl Net {
         let order = (1..=N as u8).map(did).collect();
         (
             net.clone(),
-            Borrower::new(net, order, Duration::from_secs(120)),
+            Borrower::new(net, "counter", order, Duration::from_secs(120)),
         )
     }
 
@@ -337,4 +344,45 @@ async fn only_files_of_public_models_are_given() {
     assert!(range("known", u64::MAX).await.is_empty());
     assert!(range(path.to_str().unwrap(), 0).await.is_empty());
     assert_eq!(net.lenders[&did(1)].0.reply(&did(0), b"{").await, None);
+
+    net.lenders[&did(1)].0.given.lock().unwrap().1 = MAX_FILE_BYTES_PER_DAY;
+    assert!(range("known", 0).await.is_empty());
+    tokio::time::pause();
+    sleep(DAY).await;
+    tokio::time::resume();
+    assert_eq!(range("known", 0).await.len(), MAX_BYTES);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_kill_switch_ends_an_answer_under_way() {
+    let (net, borrower) = Net::of([Model::default()]);
+    let model = &net.lenders[&did(1)].1;
+    let cut = read(&borrower, |_| {
+        model.is_stopped.store(true, Ordering::Relaxed)
+    })
+    .await;
+    assert!(!cut.is_whole && net.running(1) == 0, "{cut:?}");
+    assert!(read(&borrower, |_| {}).await.failure.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_reaches_only_the_chosen_model_and_makes_it_fetch_nothing() {
+    let (net, borrower) = Net::of([Model::default()]);
+    let is_answered = async |borrower: &Borrower, request| {
+        let first = borrower.complete(request, String::new()).next().await;
+        first.unwrap().is_ok()
+    };
+    let another = Borrower::new(net.clone(), "another", vec![did(1)], DAY);
+    assert!(!is_answered(&another, json!({})).await);
+    let with = |part: Value| json!({"messages": [{"role": "user", "content": [part]}]});
+    let picture = |url| with(json!({"type": "image_url", "image_url": {"url": url}}));
+    for request in [
+        picture("http://127.0.0.1/picture.png"),
+        with(json!({"type": "file", "file": {"file_id": "f"}})),
+        json!({"tools": [{"type": "web_search"}]}),
+    ] {
+        assert!(!is_answered(&borrower, request).await);
+    }
+    assert!(net.lenders[&did(1)].1.requests.lock().unwrap().is_empty());
+    assert!(is_answered(&borrower, picture("data:image/png;base64,AA==")).await);
 }

@@ -25,6 +25,8 @@ pub enum Ask {
     Start {
         /// Names the answer in further requests.
         id: Uuid,
+        /// The model that the borrower's user chose. No other one may read the request.
+        model: String,
         /// A request of the chat completions API.
         request: Value,
         /// The text that another lender had written before it was lost.

@@ -343,6 +343,21 @@ fn kept(handled: Handled) -> Reply {
     }
 }
 
+impl SwarmCourier {
+    /// Hands a message to a node of its recipient, or else leaves it in a mailbox.
+    async fn deliver_in_swarm(&self, to: &Did, packed: &str) -> Result<Delivered, DeliveryError> {
+        let names = names(self.keeper.store(), to);
+        let nodes = self.nodes(to, &names).await;
+        match self.hand_over(&nodes, to, packed).await {
+            Ok(()) => Ok(Delivered::Stored),
+            Err(error @ DeliveryError::Later(_)) => {
+                self.leave(to, &names, packed).await.ok_or(error)
+            }
+            Err(error) => Err(error),
+        }
+    }
+}
+
 #[async_trait]
 impl Courier for SwarmCourier {
     fn check(&self, url: &str) -> Result<(), String> {
@@ -355,19 +370,14 @@ impl Courier for SwarmCourier {
         url: Option<&str>,
         packed: &str,
     ) -> Result<Delivered, DeliveryError> {
-        if let Some(url) = url {
-            return self
-                .http
-                .deliver(to, url, packed)
-                .await
-                .map(|()| Delivered::Stored);
-        }
-        let names = names(self.keeper.store(), to);
-        let nodes = self.nodes(to, &names).await;
-        match self.hand_over(&nodes, to, packed).await {
+        let Some(url) = url else {
+            return self.deliver_in_swarm(to, packed).await;
+        };
+        match self.http.deliver(to, url, packed).await {
             Ok(()) => Ok(Delivered::Stored),
+            // The address may be an old one. Where the swarm fails too, the sender learns what is wrong with it.
             Err(error @ DeliveryError::Later(_)) => {
-                self.leave(to, &names, packed).await.ok_or(error)
+                self.deliver_in_swarm(to, packed).await.or(Err(error))
             }
             Err(error) => Err(error),
         }

@@ -20,6 +20,8 @@ use crate::{
 const HUB: &str = "https://huggingface.co";
 /// The longest silence of the hub.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// Another node gives at least so much at a time, up to the end of a file.
+const MIN_RANGE_BYTES: usize = 512 * 1024;
 
 /// What is being done to get a model.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -101,20 +103,33 @@ impl Files {
         let folder = self.gathering(model.name)?;
         let mut before = 0;
         for file in model.ready {
-            if let Some(mut partial) = Partial::open(&folder, file)? {
+            for is_retry in [false, true] {
+                let Some(mut partial) = Partial::open(&folder, file)? else {
+                    break;
+                };
+                let is_resumed = partial.have > 0;
                 while partial.have < file.size {
                     let bytes = range(file, partial.have).await;
                     let bytes = bytes.map_err(|cause| ModelFault::Download {
                         url: source.to_owned(),
                         cause,
                     })?;
-                    if bytes.is_empty() {
-                        break;
-                    }
                     partial.add(&bytes)?;
                     progress(Progress::Fetched(before + partial.have, model.ready_size()));
+                    // A node that gives a few bytes at a time could keep this going for days.
+                    if bytes.len() < MIN_RANGE_BYTES {
+                        break;
+                    }
                 }
-                partial.finish(source)?;
+                // What is wrong may have come from another node, so this one is asked for all of it.
+                let may_retry = is_resumed && partial.have >= file.size;
+                match partial.finish(source) {
+                    Err(ModelFault::Download { .. }) if may_retry && !is_retry => {}
+                    finished => {
+                        finished?;
+                        break;
+                    }
+                }
             }
             before += file.size;
         }

@@ -51,7 +51,10 @@ async fn main() {
             .collect();
         let pieces = content.clone().into_iter().map(Ok::<_, std::io::Error>);
         let start = Instant::now();
-        swarm.add_file(stream::iter(pieces), None).await.unwrap();
+        swarm
+            .add_file(stream::iter(pieces), Default::default(), None)
+            .await
+            .unwrap();
         batched.push(start.elapsed());
 
         // The same blocks again, in a store that does not have them.

@@ -450,7 +450,9 @@ impl Credentials {
             issuer: text(&kept.document["issuer"]),
             subject: text(&kept.document["credentialSubject"]["id"]),
             kind: text(&kept.document["type"][1]),
-            score: kept.document["credentialSubject"]["reputation_score"].as_f64(),
+            score: ["reputationScore", "reputation_score"]
+                .iter()
+                .find_map(|term| kept.document["credentialSubject"][term].as_f64()),
             valid_until: kept.document["validUntil"].as_str().map(str::to_owned),
             status,
             own: kept.own,

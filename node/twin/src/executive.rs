@@ -331,6 +331,7 @@ impl Mind {
             drafted.plan.missing = vec![hint.clone()];
         }
         if drafted.by == By::Talk
+            && hint.is_none()
             && let Some(model) = self.assistant()
         {
             return self.talk(trace, playbook, &model, goal).await;

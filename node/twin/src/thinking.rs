@@ -248,7 +248,10 @@ impl Mind {
             None => by_planner(None).await?,
             Some(model) => match self.infer_with(model, &request).await {
                 Ok(answer) => answer,
-                Err(error) if model.fall_back_to_planner => {
+                Err(error)
+                    if model.fall_back_to_planner
+                        || model.is_small() && request.tools.is_empty() =>
+                {
                     by_planner(Some(error.to_string())).await?
                 }
                 Err(error) => return Err(error.into()),

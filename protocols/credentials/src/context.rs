@@ -11,7 +11,20 @@ pub const CREDENTIALS_V2: &str = "https://www.w3.org/ns/credentials/v2";
 /// What proofs of the suite `Ed25519Signature2020` add.
 pub const ED25519_2020: &str = "https://w3id.org/security/suites/ed25519-2020/v1";
 
-/// The terms of our credentials. `contributions` may hold any JSON, which JSON-LD then takes as a whole.
+/// The type of the credentials that say how good a twin's work is.
+pub(crate) const REPUTATION: &str = "PAGIReputationCredential";
+
+/// The terms of reputation credentials. `contributions` may hold any JSON, which JSON-LD then takes as a whole.
+pub(crate) fn reputation_context() -> Value {
+    json!({
+        "@protected": true,
+        REPUTATION: "urn:pagi:credentials#PAGIReputationCredential",
+        "reputationScore": "urn:pagi:credentials#reputationScore",
+        "contributions": { "@id": "urn:pagi:credentials#contributions", "@type": "@json" }
+    })
+}
+
+/// The terms of our other credentials, and of reputation credentials that earlier versions issued.
 #[must_use]
 pub fn own_context() -> Value {
     json!({
@@ -28,10 +41,20 @@ pub fn own_context() -> Value {
     })
 }
 
-/// The whole `@context` of our credentials.
+/// The whole `@context` of our credentials of a type.
 #[must_use]
-pub fn contexts() -> Value {
-    json!([CREDENTIALS_V2, own_context()])
+pub fn contexts(type_name: &str) -> Value {
+    match type_name {
+        REPUTATION => json!([CREDENTIALS_V2, reputation_context()]),
+        _ => json!([CREDENTIALS_V2, own_context()]),
+    }
+}
+
+/// Whether `found` is the context of any of our credentials.
+pub(crate) fn is_own_context(found: Option<&Value>) -> bool {
+    [own_context(), reputation_context()]
+        .into_iter()
+        .any(|own| is_context(found, &json!([CREDENTIALS_V2, own])))
 }
 
 /// Whether `found` is `wanted`, or that and the context of `Ed25519Signature2020`.
@@ -67,15 +90,15 @@ mod tests {
 
     #[test]
     fn every_own_term_is_an_absolute_iri() {
-        let context = own_context();
-        let terms = context.as_object().unwrap();
-        for (term, mapping) in terms.iter().filter(|(term, _)| !term.starts_with('@')) {
+        let both = [own_context(), reputation_context()];
+        let terms = both.iter().flat_map(|context| context.as_object().unwrap());
+        for (term, mapping) in terms.filter(|(term, _)| !term.starts_with('@')) {
             let iri = mapping
                 .as_str()
                 .or_else(|| mapping["@id"].as_str())
                 .unwrap();
             assert_eq!(iri, format!("urn:pagi:credentials#{term}"));
         }
-        assert_eq!(contexts()[0], CREDENTIALS_V2);
+        assert_eq!(contexts(REPUTATION)[0], CREDENTIALS_V2);
     }
 }

@@ -7,7 +7,7 @@ use pagi_messages::{Did, SigningIdentity};
 use serde_json::{Map, Value, json};
 
 use crate::{
-    context::{CREDENTIAL_TERMS, contexts, is_context},
+    context::{CREDENTIAL_TERMS, REPUTATION, contexts, is_context, is_own_context},
     error::{CredentialError, ProofError},
     proof::{Suite, Timestamp, add_proof, cut, verify_proof},
     rdf::told_exactly,
@@ -20,7 +20,7 @@ const MAX_TEXT: usize = 1024;
 /// What a credential says of its subject.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Claims {
-    /// `ReputationCredential`: how the issuer has found the subject's work.
+    /// `PAGIReputationCredential`: how the issuer has found the subject's work.
     Reputation {
         /// A finite number; its scale is the issuer's.
         reputation_score: f64,
@@ -49,7 +49,7 @@ impl Claims {
     #[must_use]
     pub fn type_name(&self) -> &'static str {
         match self {
-            Self::Reputation { .. } => "ReputationCredential",
+            Self::Reputation { .. } => REPUTATION,
             Self::Membership { .. } => "MembershipCredential",
             Self::Capability { .. } => "CapabilityCredential",
         }
@@ -204,10 +204,10 @@ fn draft(
             contributions,
         } => {
             if !reputation_score.is_finite() {
-                return Err(malformed("reputation_score", "is not a finite number"));
+                return Err(malformed("reputationScore", "is not a finite number"));
             }
             [
-                ("reputation_score", json!(told_exactly(*reputation_score))),
+                ("reputationScore", json!(told_exactly(*reputation_score))),
                 ("contributions", contributions.clone()),
             ]
         }
@@ -228,7 +228,7 @@ fn draft(
         read_claims(claims.type_name(), subject)?;
     }
     let mut credential = json!({
-        "@context": contexts(),
+        "@context": contexts(claims.type_name()),
         "type": ["VerifiableCredential", claims.type_name()],
         "issuer": issuer.as_str(),
         "validFrom": time(valid_from_s, "validFrom")?,
@@ -255,7 +255,7 @@ pub fn verify(credential: &Value, now_s: u64) -> Result<Verified, CredentialErro
     let Value::Object(members) = credential else {
         return Err(malformed("credential", "is not an object"));
     };
-    if !is_context(members.get("@context"), &contexts()) {
+    if !is_own_context(members.get("@context")) {
         return Err(CredentialError::UnknownContext);
     }
     let issuer = did(members.get("issuer"), "issuer")?;
@@ -268,6 +268,9 @@ pub fn verify(credential: &Value, now_s: u64) -> Result<Verified, CredentialErro
     };
     let subject_did = did(subject.get("id"), "credentialSubject.id")?;
     let claims = read_claims(type_name, subject)?;
+    if !is_context(members.get("@context"), &contexts(type_name)) {
+        return Err(CredentialError::UnknownContext);
+    }
     let status = members
         .get("credentialStatus")
         .map(StatusEntry::from_json)
@@ -333,6 +336,8 @@ fn read_type(value: Option<&Value>) -> Result<&str, CredentialError> {
 /// The terms that a credential type has for its subject, beside `id`.
 fn terms_of(type_name: &str) -> Option<[&'static str; 2]> {
     match type_name {
+        REPUTATION => Some(["reputationScore", "contributions"]),
+        // Issued by earlier versions, and still believed.
         "ReputationCredential" => Some(["reputation_score", "contributions"]),
         "MembershipCredential" => Some(["swarm", "role"]),
         "CapabilityCredential" => Some(["capability", "resource"]),
@@ -344,7 +349,7 @@ fn terms_of(type_name: &str) -> Option<[&'static str; 2]> {
 /// proof, and so is the reason also where a signature covers such terms like any other.
 fn unmapped(credential: &Value) -> Option<&str> {
     let members = credential.as_object()?;
-    if !is_context(members.get("@context"), &contexts()) {
+    if !is_own_context(members.get("@context")) {
         return None;
     }
     if let Some(term) = members
@@ -361,19 +366,19 @@ fn unmapped(credential: &Value) -> Option<&str> {
 }
 
 fn read_claims(type_name: &str, subject: &Map<String, Value>) -> Result<Claims, CredentialError> {
-    if terms_of(type_name).is_none() {
+    let Some([first, _]) = terms_of(type_name) else {
         return Err(CredentialError::UnknownType(cut(type_name)));
-    }
+    };
     let text = |term: &'static str| match subject.get(term) {
         Some(Value::String(text)) if (1..=MAX_TEXT).contains(&text.len()) => Ok(text.clone()),
         _ => Err(malformed(term, "is not a text of 1 to 1024 bytes")),
     };
     Ok(match type_name {
-        "ReputationCredential" => Claims::Reputation {
+        REPUTATION | "ReputationCredential" => Claims::Reputation {
             reputation_score: subject
-                .get("reputation_score")
+                .get(first)
                 .and_then(Value::as_f64)
-                .ok_or(malformed("reputation_score", "is not a number"))?,
+                .ok_or(malformed(first, "is not a number"))?,
             contributions: subject
                 .get("contributions")
                 .cloned()

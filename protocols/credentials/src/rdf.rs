@@ -11,7 +11,7 @@ use serde_json::{Map, Number, Value};
 use sha2::{Digest, Sha256};
 
 use crate::{
-    context::{CREDENTIALS_V2, ED25519_2020, own_context},
+    context::{CREDENTIALS_V2, ED25519_2020, own_context, reputation_context},
     error::ProofError,
     proof::{canonical, cut},
 };
@@ -62,6 +62,10 @@ static CREDENTIAL: Shape = Shape {
             "https://www.w3.org/ns/credentials/status#BitstringStatusListCredential",
         ),
         (
+            "PAGIReputationCredential",
+            "urn:pagi:credentials#PAGIReputationCredential",
+        ),
+        (
             "ReputationCredential",
             "urn:pagi:credentials#ReputationCredential",
         ),
@@ -108,6 +112,11 @@ static CREDENTIAL: Shape = Shape {
 static CLAIMS: Shape = Shape {
     types: &[],
     terms: &[
+        (
+            "reputationScore",
+            "urn:pagi:credentials#reputationScore",
+            Kind::Native,
+        ),
         (
             "reputation_score",
             "urn:pagi:credentials#reputation_score",
@@ -291,7 +300,8 @@ fn contexts(value: Option<&Value>, suite_2020: bool) -> Result<bool, ProofError>
         [first, rest @ ..] if first == CREDENTIALS_V2 => rest,
         _ => return Err(ProofError::UnknownContext),
     };
-    let own = matches!(rest, [first, ..] if *first == own_context());
+    let own =
+        matches!(rest, [first, ..] if *first == own_context() || *first == reputation_context());
     if own {
         rest = rest.get(1..).unwrap_or_default();
     }

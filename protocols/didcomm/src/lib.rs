@@ -44,5 +44,30 @@ pub const ENCRYPTED: &str = "application/didcomm-encrypted+json";
 
 /// Whether `typ` names the media type `expected`; RFC 7515 section 4.1.9 lets `application/` be left out.
 pub(crate) fn same_media_type(typ: &str, expected: &str) -> bool {
+    // The PyPI package didcomm-messaging 0.1.1 writes this, and other libraries read it.
+    let typ = if typ == "application/didcomm+encrypted" {
+        ENCRYPTED
+    } else {
+        typ
+    };
     typ == expected || (!typ.contains('/') && expected.strip_prefix("application/") == Some(typ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_names_that_others_give_an_envelope_are_taken_for_an_envelope_alone() {
+        for typ in [
+            ENCRYPTED,
+            "didcomm-encrypted+json",
+            "application/didcomm+encrypted",
+        ] {
+            assert!(
+                same_media_type(typ, ENCRYPTED) && !same_media_type(typ, PLAIN),
+                "{typ}"
+            );
+        }
+    }
 }

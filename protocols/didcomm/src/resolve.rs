@@ -354,8 +354,8 @@ mod tests {
         let document = resolve(&peer).unwrap();
         assert_eq!(document["id"], peer);
         assert_eq!(
-            document["keyAgreement"][0]["publicKeyMultibase"],
-            key["keyAgreement"][0]["publicKeyMultibase"]
+            document["verificationMethod"][1]["publicKeyMultibase"],
+            key["verificationMethod"][1]["publicKeyMultibase"]
         );
         let web = web_document("example.org:8443", &did).unwrap();
         assert_eq!(web["id"], "did:web:example.org%3A8443");

@@ -162,6 +162,8 @@ impl Did {
     /// The DID document (W3C DID Core 1.0): one Ed25519 verification method for authentication and
     /// assertion, and the X25519 key derived from it for key agreement.
     ///
+    /// Both keys are in `verificationMethod`, and there is an empty `service`: DIDComm libraries need both.
+    ///
     /// # Errors
     /// [`DidError::Malformed`] where the text does not hold a valid key.
     pub fn document(&self) -> Result<Value, DidError> {
@@ -181,17 +183,18 @@ impl Did {
                 "type": "Ed25519VerificationKey2020",
                 "controller": self.as_str(),
                 "publicKeyMultibase": self.fingerprint(),
-            }],
-            "authentication": [signing_id],
-            "assertionMethod": [signing_id],
-            "capabilityInvocation": [signing_id],
-            "capabilityDelegation": [signing_id],
-            "keyAgreement": [{
+            }, {
                 "id": agreement_id,
                 "type": "X25519KeyAgreementKey2020",
                 "controller": self.as_str(),
                 "publicKeyMultibase": agreement,
             }],
+            "authentication": [signing_id],
+            "assertionMethod": [signing_id],
+            "capabilityInvocation": [signing_id],
+            "capabilityDelegation": [signing_id],
+            "keyAgreement": [agreement_id],
+            "service": [],
         }))
     }
 }
@@ -354,7 +357,7 @@ mod tests {
             .parse()
             .unwrap();
         let document = did.document().unwrap();
-        let agreement = document["keyAgreement"][0]["publicKeyMultibase"]
+        let agreement = document["verificationMethod"][1]["publicKeyMultibase"]
             .as_str()
             .unwrap();
         assert!(agreement.starts_with("z6LS"), "{agreement}");
@@ -370,7 +373,7 @@ mod tests {
             assert_eq!(public.to_bytes(), identity.did().agreement_key().unwrap());
             let document = identity.did().document().unwrap();
             assert_eq!(
-                document["keyAgreement"][0]["id"],
+                document["keyAgreement"][0],
                 identity.did().agreement_key_id().unwrap()
             );
             assert_eq!(

@@ -20,7 +20,7 @@ from swarm_nodes import SocketConnection  # noqa: E402
 ANSWER = " ".join(f"Line {number}." for number in range(1, 21))
 WORD_S = 0.03
 ROUNDS = 21
-GOAL = "Write a story of ten short sentences about a lighthouse"
+GOAL = "What is a lighthouse for, in ten short sentences?"
 
 
 class StandIn(http.server.BaseHTTPRequestHandler):

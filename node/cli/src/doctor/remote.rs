@@ -115,13 +115,12 @@ fn clock(difference: Option<String>) -> Check {
     }
 }
 
+/// A warning only: it rests on the word of one other node.
 fn copy(witness: &str) -> Check {
-    Check::fail(
+    Check::warn(
         "identity",
-        format!(
-            "another node runs with the same key as this one, as after a data directory was copied ({witness} hears both)"
-        ),
-        "stop one of the two; for a node of its own, start it with an empty data directory",
+        format!("{witness} reports a second node with the same key as this one"),
+        "if you run a copy of this data directory, stop it; a node of its own starts with an empty one",
     )
 }
 

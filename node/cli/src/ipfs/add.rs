@@ -9,7 +9,7 @@ use std::{
 
 use clap::Args;
 use futures::{StreamExt, future::BoxFuture, stream};
-use pagi_api::content::{AddFolder, AddedContent, FolderEntry};
+use pagi_api::content::{AddFolder, AddedContent, CidProfile, FolderEntry, Keep};
 use serde::Serialize;
 use tokio::time::{Instant, interval_at};
 
@@ -42,6 +42,13 @@ pub struct AddArgs {
     /// Do not pin: it lasts until the next `pagi ipfs gc`
     #[arg(long)]
     no_pin: bool,
+    /// Which programs get the same CID: kubo-cid-v1, unixfs-v0-2015 (Kubo by itself) or unixfs-v1-2025 (Helia)
+    #[arg(long, value_name = "NAME", default_value = "kubo-cid-v1", value_parser = profile)]
+    profile: CidProfile,
+}
+
+fn profile(name: &str) -> Result<CidProfile, serde_json::Error> {
+    serde_json::from_value(name.into())
 }
 
 /// What the command prints.
@@ -74,19 +81,21 @@ pub async fn add(args: AddArgs, client: &Client, ctx: &Context) -> anyhow::Resul
     let total = plans.iter().map(|(_, plan)| plan.size()).sum();
     progress.total = (!args.paths.iter().any(|path| path.as_os_str() == "-")).then_some(total);
     let counter = progress.counter();
-    let pin = !args.no_pin;
     let work = async {
         let mut added = Vec::new();
         for (path, plan) in plans {
             let name = path
                 .file_name()
                 .map(|name| name.to_string_lossy().into_owned());
+            let keep = Keep {
+                pin: !args.no_pin,
+                name,
+                profile: args.profile,
+            };
             let content = match plan {
-                Plan::File { path, .. } => {
-                    upload(client, &path, pin, name.as_deref(), counter.clone()).await?
-                }
+                Plan::File { path, .. } => upload(client, &path, &keep, counter.clone()).await?,
                 Plan::Folder { entries } => {
-                    folder(client, entries, pin, name, counter.clone(), SO_FAR).await?
+                    folder(client, entries, keep, counter.clone(), SO_FAR).await?
                 }
                 Plan::Symlink { .. } => continue,
             };
@@ -202,13 +211,17 @@ impl Plan {
 pub async fn upload(
     client: &Client,
     path: &Path,
-    pin: bool,
-    name: Option<&str>,
+    keep: &Keep,
     counter: impl Fn(u64) + Send + Clone + 'static,
 ) -> Result<AddedContent, CliError> {
     let body = open(path, counter).await?;
-    let mut url = format!("/ipfs/files?pin={pin}");
-    if let (true, Some(name)) = (pin, name) {
+    let profile = serde_json::json!(keep.profile);
+    let mut url = format!(
+        "/ipfs/files?pin={}&profile={}",
+        keep.pin,
+        profile.as_str().unwrap_or_default()
+    );
+    if let (true, Some(name)) = (keep.pin, &keep.name) {
         url.push_str(&format!("&name={}", encode(name)));
     }
     client.upload(&url, "application/octet-stream", body).await
@@ -217,8 +230,7 @@ pub async fn upload(
 fn folder<C: Fn(u64) + Send + Sync + Clone + 'static>(
     client: &Client,
     plans: Vec<(String, Plan)>,
-    pin: bool,
-    name: Option<String>,
+    Keep { pin, name, profile }: Keep,
     counter: C,
     so_far: Duration,
 ) -> BoxFuture<'_, Result<AddedContent, CliError>> {
@@ -227,13 +239,17 @@ fn folder<C: Fn(u64) + Send + Sync + Clone + 'static>(
             .map(|(name, plan)| {
                 let counter = counter.clone();
                 async move {
+                    let keep = Keep {
+                        profile,
+                        ..Keep::default()
+                    };
                     let (cid, symlink) = match plan {
                         Plan::File { path, .. } => {
-                            let added = upload(client, &path, false, None, counter).await?;
+                            let added = upload(client, &path, &keep, counter).await?;
                             (Some(added.cid), None)
                         }
                         Plan::Folder { entries } => {
-                            let inner = folder(client, entries, false, None, counter, so_far);
+                            let inner = folder(client, entries, keep, counter, so_far);
                             (Some(inner.await?.cid), None)
                         }
                         Plan::Symlink { target } => (None, Some(target)),
@@ -256,12 +272,18 @@ fn folder<C: Fn(u64) + Send + Sync + Clone + 'static>(
                         entries: entries.clone(),
                         pin: false,
                         name: None,
+                        profile,
                     };
                     let _: AddedContent = client.post("/ipfs/folders", &request).await?;
                 }
             }
         }
-        let request = AddFolder { entries, pin, name };
+        let request = AddFolder {
+            entries,
+            pin,
+            name,
+            profile,
+        };
         client.post("/ipfs/folders", &request).await
     })
 }
@@ -331,7 +353,7 @@ mod tests {
             (name.to_owned(), Plan::File { path, size: 1 })
         });
         let soon = Duration::from_millis(10);
-        let whole = folder(&client, plans.into(), false, None, |_| {}, soon);
+        let whole = folder(&client, plans.into(), Keep::default(), |_| {}, soon);
         let whole = tokio::time::timeout(Duration::from_secs(60), whole).await;
         assert_eq!(whole.expect("an end in time").unwrap().cid, "2");
         node.abort();

@@ -18,7 +18,7 @@ use crate::{
 /// `pagi model lend`.
 #[derive(Debug, Args)]
 pub struct LendArgs {
-    /// The nodes: a DID or peer id, or the name of a twin there [default: show who may]
+    /// The nodes: a DID or peer id, or among invited nodes the name of a twin there [default: show who may]
     #[arg(value_name = "NODE")]
     nodes: Vec<String>,
     /// No longer let them use it; all of them where none is named
@@ -61,39 +61,42 @@ pub(super) async fn lend(args: LendArgs, ctx: &Context) -> anyhow::Result<()> {
 
 /// The nodes that the user names.
 pub(super) async fn nodes(ctx: &Context, names: &[String]) -> Result<Vec<Did>, CliError> {
-    let twins: Vec<KnownTwin> = match ctx.client()?.get("/swarm/twins").await {
-        Err(error) if error.is_node_down => Vec::new(),
-        twins => twins?,
-    };
+    let mut twins = Vec::new();
+    if names.iter().any(|name| node_id(name).is_none()) {
+        let client = ctx.client()?;
+        // Any node can give a twin any name, so a name counts only where the user chose all nodes.
+        if is_closed(&client).await? {
+            twins = client.get("/swarm/twins").await?;
+        }
+    }
     names.iter().map(|name| node_called(name, &twins)).collect()
 }
 
+/// Whether only the invited can enter the swarm.
+async fn is_closed(client: &Client) -> Result<bool, CliError> {
+    let membership: Membership = client.get("/swarm/members").await?;
+    Ok(membership.admission == "invited")
+}
+
+fn node_id(name: &str) -> Option<Did> {
+    name.parse().ok().or_else(|| Did::from_peer_id(name).ok())
+}
+
 fn node_called(name: &str, twins: &[KnownTwin]) -> Result<Did, CliError> {
-    let is_it = |twin: &&KnownTwin| twin.did == name || twin.name.as_deref() == Some(name);
-    let others = twins.iter().filter(|twin| !twin.local).filter(is_it);
-    let mut found: BTreeSet<Did> = others.filter_map(|twin| twin.node.parse().ok()).collect();
-    // Any twin may take a name that looks like a node's id, and must not get that node's place by it.
-    let is_twin = twins.iter().any(|twin| twin.did == name);
-    if let Some(node) = name
-        .parse()
-        .ok()
-        .or_else(|| Did::from_peer_id(name).ok())
-        .filter(|_| !is_twin)
-    {
+    // A twin that claims a node's id as its name or DID must not get that node's place by it.
+    if let Some(node) = node_id(name) {
         return Ok(node);
     }
+    let is_it = |twin: &&KnownTwin| !twin.local && twin.name.as_deref() == Some(name);
+    let nodes = twins.iter().filter(is_it);
+    let mut found: BTreeSet<Did> = nodes.filter_map(|twin| twin.node.parse().ok()).collect();
+    let cause = match (found.pop_first(), found.is_empty()) {
+        (Some(node), true) => return Ok(node),
+        (Some(_), false) => format!("twins of several nodes are called `{name}`"),
+        (None, _) => format!("no invited node has a twin called `{name}`"),
+    };
     let next = "name the node by its DID, which `pagi status` shows there";
-    match (found.pop_first(), found.is_empty()) {
-        (Some(node), true) => Ok(node),
-        (Some(_), false) => Err(CliError::new(
-            format!("twins of several nodes are called `{name}`"),
-            next,
-        )),
-        (None, _) => Err(CliError::new(
-            format!("no other node is known as `{name}`"),
-            next,
-        )),
-    }
+    Err(CliError::new(cause, next))
 }
 
 /// The nodes that lend `model` to this one now, where the user has let all of them into the swarm.
@@ -110,8 +113,7 @@ pub(super) async fn lenders_of(client: &Client, model: &str) -> Result<Vec<Did>,
     let Some(first) = lenders.first() else {
         return Err(no_such(model));
     };
-    let membership: Membership = client.get("/swarm/members").await?;
-    if membership.admission != "invited" {
+    if !is_closed(client).await? {
         return Err(CliError::new(
             "anybody can join this swarm, and a node that lends its model reads your goals and notes",
             format!(
@@ -145,7 +147,7 @@ mod tests {
         ];
         let node = |name: &str| node_called(name, &twins).ok();
         assert_eq!(node("desk"), Some(did(1)));
-        assert_eq!(node(did(102).as_str()), Some(did(2)));
+        assert_eq!(node(did(102).as_str()), Some(did(102)));
         assert_eq!(node(&did(7).peer_id().unwrap()), Some(did(7)));
         assert_eq!(node(did(9).as_str()), Some(did(9)));
         assert_eq!((node("Ada"), node("nobody")), (None, None));

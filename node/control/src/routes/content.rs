@@ -14,8 +14,8 @@ use futures::{StreamExt, stream};
 use pagi_api::{
     ApiError,
     content::{
-        AddFolder, AddPin, AddedContent, ByteStream, Collected, Content, ContentBody, Fetch,
-        ImportedCar, Keep, Listing, PinView,
+        AddFolder, AddPin, AddedContent, ByteStream, CidProfile, Collected, Content, ContentBody,
+        Fetch, ImportedCar, Keep, Listing, PinView,
     },
 };
 use schemars::{JsonSchema, SchemaGenerator};
@@ -39,7 +39,7 @@ pub(super) fn routes() -> Vec<Route> {
             .about(TAG, "Add a file")
             .detail(
                 "The body is the file, of any length; it is stored as it comes in. The CID is that \
-                 of Kubo's `ipfs add --cid-version=1 --raw-leaves`.",
+                 of Kubo's `ipfs add --cid-version=1 --raw-leaves`, unless `profile` names another.",
             )
             .query::<Adding>()
             .takes::<String>(r#""hello""#)
@@ -100,6 +100,8 @@ pub(super) fn bytes(_: &mut SchemaGenerator) -> Value {
 /// The query of `POST /ipfs/files` and `POST /ipfs/car`.
 #[derive(Deserialize, JsonSchema)]
 struct Adding {
+    /// How a file is cut into blocks; a CAR comes in blocks already.
+    profile: Option<CidProfile>,
     /// Whether it is pinned; true unless given.
     pin: Option<bool>,
     /// What the pin is called.
@@ -131,6 +133,7 @@ impl From<Adding> for Keep {
         Keep {
             pin: query.pin.unwrap_or(true),
             name: non_empty(query.name),
+            profile: query.profile.unwrap_or_default(),
         }
     }
 }

@@ -31,7 +31,7 @@ const GRANTED: &[(&str, bool, &str, &str)] = &[
         "read",
         false,
         "GET",
-        "/status /audit /usage /tools /halt /network /peers /mo /swarm /swarm/twins /swarm/members \
+        "/status /audit /usage /tools /models /halt /network /peers /mo /swarm /swarm/twins /swarm/members \
          /swarm/tasks /swarm/tasks/task_id /playbook /playbook/log /playbook/diff /artifacts /artifacts/cid",
     ),
     ("ask", true, "POST", "/interact/t1 /plan"),

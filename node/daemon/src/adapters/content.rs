@@ -214,7 +214,7 @@ impl Content for ContentNode {
         let pin = keep.pin.then_some(keep.name);
         let file = self
             .swarm
-            .add_file(body, pin)
+            .add_file(body, keep.profile, pin)
             .await
             .map_err(content_error)?;
         self.announce(file.cid);
@@ -238,7 +238,7 @@ impl Content for ContentNode {
             entries.push(NewEntry { name, target });
         }
         let pin = request.pin.then_some(request.name);
-        let folder = self.swarm.add_folder(entries, pin).await;
+        let folder = self.swarm.add_folder(entries, request.profile, pin).await;
         let folder = folder.map_err(content_error)?;
         self.announce(folder.cid);
         Ok(added(folder, request.pin))

@@ -160,13 +160,7 @@ impl pagi_gateway::ServerNeeds for ForServers {
         // Not pinned, since pins are announced to the swarm.
         Ok(self
             .1
-            .add_file(
-                body,
-                Keep {
-                    pin: false,
-                    name: None,
-                },
-            )
+            .add_file(body, Keep::default())
             .await
             .map_err(failed)?
             .cid)

@@ -62,7 +62,12 @@ impl ModelRoom {
             config.engine(std::env::var("PAGI_LLM_API_KEY").ok())?
         } else {
             let (model, count) = (config.model(None), lenders.len());
-            let borrower = Borrower::new(self.link.clone(), lenders.clone(), model.timeout);
+            let borrower = Borrower::new(
+                self.link.clone(),
+                &model.model,
+                lenders.clone(),
+                model.timeout,
+            );
             Engine::with(ChatModel::borrowed(&model, count, Arc::new(borrower)))
         };
         self.mind.set_engine(engine);
@@ -165,9 +170,6 @@ struct OwnModels(Mind);
 #[async_trait]
 impl LocalModels for OwnModels {
     fn lendable(&self) -> Result<Lent, String> {
-        if self.0.stopped(None).is_some() {
-            return Err("its kill switch is pulled".into());
-        }
         let model = self
             .0
             .own_model()
@@ -176,6 +178,10 @@ impl LocalModels for OwnModels {
             name: model.name().to_owned(),
             model: model.completions(),
         })
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.0.stopped(None).is_some()
     }
 
     fn shared(&self) -> Vec<String> {

@@ -64,7 +64,7 @@ fn ipfs_add(files: ContentNode) -> Native {
                             body,
                             Keep {
                                 pin: true,
-                                name: None
+                                ..Keep::default()
                             }
                         )
                         .await

@@ -559,3 +559,53 @@ async fn the_control_api_streams_both_ways_and_refuses_what_is_wrong() {
         .await
         .problem(422, "invalid");
 }
+
+#[tokio::test]
+async fn content_of_each_profile_has_its_cid_and_reaches_another_node() {
+    let homes = [Home::new(), Home::new()];
+    let first = homes[0].start().await;
+    let second = homes[1].launch().bootstrap(&first).start().await;
+    connected(&second).await;
+    let folder = sample(homes[0].root());
+    let file = folder.join("counting");
+    fs::write(
+        &file,
+        (0..3_000_000)
+            .map(|at| (at % 251) as u8)
+            .collect::<Vec<_>>(),
+    )
+    .unwrap();
+    for (profile, expected) in [
+        (
+            "unixfs-v0-2015",
+            "QmTdtwzKMjtWmGptPoCaK83huuRM7EWJXfHLnZi5nbF1A4",
+        ),
+        (
+            "unixfs-v1-2025",
+            "bafybeigqr2ulyhu7r6rmratednc5n7y6s4bl4yui725mm45qk7o2ydor3m",
+        ),
+    ] {
+        let paths = [&file, &folder].map(|path| path.to_str().unwrap());
+        let added = homes[0]
+            .json(&[
+                "ipfs",
+                "add",
+                "-r",
+                "--profile",
+                profile,
+                paths[0],
+                paths[1],
+            ])
+            .await;
+        assert_eq!(added["added"][0]["cid"], expected);
+        homes[0].json(&["ipfs", "gc"]).await;
+        let (cid, out) = (
+            text(&added["added"][1]["cid"]),
+            homes[1].root().join(profile),
+        );
+        homes[1]
+            .json(&["ipfs", "get", &cid, "-o", out.to_str().unwrap()])
+            .await;
+        assert!(tree(&out) == tree(&folder), "{profile}");
+    }
+}

@@ -36,6 +36,6 @@ async fn a_node_notices_its_copy_and_takes_no_restart_for_one() {
         }
     })
     .await;
-    let report = home.pagi(&["--json", "doctor"]).await.document_of(1);
+    let report = home.pagi(&["--json", "doctor"]).await.document_of(0);
     assert!(report.to_string().contains(&other.ready.did), "{report}");
 }

@@ -79,7 +79,7 @@ async fn bad_usage_is_told_in_json_too() {
         (&["no-such-command", "--json"][..], "no-such-command"),
         (&["--json", "twin"], "subcommand"),
         (&["demo", "--json", "--nodes", "0"], "--nodes"),
-        (&["ask", "--json"], "required"),
+        (&["plan", "--json"], "required"),
         (&["status", "--json", "--unknown"], "--unknown"),
     ] {
         let document = home.pagi(words).await.document_of(2);

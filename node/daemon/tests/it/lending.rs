@@ -97,7 +97,7 @@ async fn a_chosen_node_thinks_with_the_model_of_another_and_calls_its_own_tools(
     desk_home.json(&["model", "lend", "--stop"]).await;
     assert_eq!(laptop.ask(&twin, "And again?").await["status"], "failed");
     desk_home.json(&["model", "lend", &laptop.ready.did]).await;
-    desk_home.json(&["stop"]).await;
+    desk_home.json(&["stop", "--yes"]).await;
     assert_eq!(laptop.ask(&twin, "And again?").await["status"], "failed");
     assert!(
         server.asked().is_empty(),
@@ -210,9 +210,16 @@ async fn a_model_comes_from_the_swarm_is_checked_and_from_the_hub_only_after_a_y
         assert!(offline().await == Some(1) && !file(&laptop_home).exists());
     }
     // The half that came is not asked for again.
-    std::fs::write(file(&desk_home), altered).unwrap();
+    std::fs::write(file(&desk_home), &altered).unwrap();
     assert_eq!(offline().await, Some(0));
     assert!(std::fs::read(file(&laptop_home)).unwrap() == right);
+
+    // A wrong half from one node does not spoil what the next one gives.
+    laptop_home.json(&["model", "remove", MODEL]).await;
+    std::fs::write(file(&desk_home), &altered[..half]).unwrap();
+    assert_eq!(offline().await, Some(1));
+    std::fs::write(file(&desk_home), &right).unwrap();
+    assert_eq!(offline().await, Some(0));
 }
 
 #[tokio::test]

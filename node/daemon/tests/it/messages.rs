@@ -345,7 +345,7 @@ async fn a_credential_is_issued_here_and_verified_there() {
         ])
         .await;
     assert_eq!(credential["issuer"], did(&first, &issuer).await);
-    assert_eq!(credential["credentialSubject"]["reputation_score"], 0.75);
+    assert_eq!(credential["credentialSubject"]["reputationScore"], 0.75);
     let file = homes[1].root().join("credential.json");
     std::fs::write(&file, credential.to_string()).unwrap();
     let file = file.to_str().unwrap();
@@ -356,7 +356,7 @@ async fn a_credential_is_issued_here_and_verified_there() {
     );
 
     let mut forged = credential.clone();
-    forged["credentialSubject"]["reputation_score"] = json!(1);
+    forged["credentialSubject"]["reputationScore"] = json!(1);
     std::fs::write(file, forged.to_string()).unwrap();
     let outcome = homes[1].pagi(&["cred", "verify", "--json", file]).await;
     let document = outcome.document_of(1);
@@ -378,4 +378,17 @@ async fn a_credential_is_issued_here_and_verified_there() {
         "subject_did": subject_did, "reputation_score": 1, "contributions": 3}});
     let refused = first.http.post("/execute/vc_issue_reputation", &body).await;
     assert_eq!(refused.status, 403, "{}", refused.text());
+}
+
+#[tokio::test]
+async fn a_message_whose_url_does_not_answer_goes_through_the_swarm() {
+    let homes = [Home::new(), Home::new()];
+    let first = homes[0].start().await;
+    let second = homes[1].launch().bootstrap(&first).start().await;
+    let (alice, bob) = (first.twin().await, second.twin().await);
+    let bob_did = did(&second, &bob).await;
+    knows(&first, &bob_did).await;
+    let message = json!({"to_did": bob_did, "body": "x", "to_url": "http://127.0.0.1:1"});
+    first.post(&format!("/messages/{alice}"), message).await;
+    arrived(&second, &bob, 1).await;
 }

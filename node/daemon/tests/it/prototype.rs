@@ -48,7 +48,9 @@ async fn a_twin(node: &Node) -> String {
     let document = &twin["did_document"];
     assert_eq!(document["id"], did);
     assert_eq!(document["verificationMethod"][0]["controller"], did);
-    let agreement = &document["keyAgreement"][0];
+    let agreement = &document["verificationMethod"][1];
+    assert_eq!(document["keyAgreement"], json!([agreement["id"]]));
+    assert_eq!(document["service"], json!([]));
     assert_eq!(agreement["type"], "X25519KeyAgreementKey2020");
     assert!(
         agreement["publicKeyMultibase"]

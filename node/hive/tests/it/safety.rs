@@ -647,7 +647,17 @@ async fn what_a_branch_brings_is_counted_when_it_is_taken_in() {
     bus.hold_suites(true);
     bus.heal();
     one_mo(&all).await;
-    until("the branch is judged", || bus.suites() > judged).await;
+    // An MO of the smaller part takes the head of the majority as it is, and has no branch to judge.
+    let has_caught_up =
+        |node: &&Node| node.is_mo() && node.status_of(&other) == Some(ArtifactStatus::Merged);
+    until("the branch is judged", || {
+        bus.suites() > judged || right.iter().any(has_caught_up)
+    })
+    .await;
+    if bus.suites() == judged {
+        bus.hold_suites(false);
+        return same_head(&all, &lessons).await;
+    }
     let judged = bus.suites();
     // Whoever is MO: the office may change hands once more after a partition.
     all.iter().for_each(|node| bus.set_full(&node.peer, true));

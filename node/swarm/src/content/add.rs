@@ -8,10 +8,11 @@ use std::path::PathBuf;
 
 use cid::Cid;
 use futures::{Stream, StreamExt};
+use pagi_api::content::CidProfile;
 use serde::Serialize;
 use tokio::sync::mpsc;
 
-use super::build::{self, CHUNK, FileBuilder, Made, Top};
+use super::build::{self, FileBuilder, Made, Top};
 use super::dagpb::{DAG_PB, Link, Node};
 use super::error::ContentError;
 use super::writer::{Writer, Written};
@@ -22,7 +23,7 @@ use crate::handle::Swarm;
 const PIECES: usize = 16;
 /// Batches waiting to be written.
 const BATCHES: usize = 2;
-/// Blocks of a batch; at most 8 MiB of chunks.
+/// Blocks of a batch; 8 MiB of chunks in the usual profile.
 const BATCH: usize = 32;
 
 /// What was added.
@@ -57,8 +58,8 @@ pub enum EntryTarget {
 }
 
 impl Swarm {
-    /// Adds a file whose content comes as `body`; it is cut and linked as Kubo's
-    /// `ipfs add --cid-version=1 --raw-leaves` does it. With `pin` (and the name in it) the whole is
+    /// Adds a file whose content comes as `body`; it is cut and linked as
+    /// `profile` says. With `pin` (and the name in it) the whole is
     /// pinned; without, it lasts until the next [`Swarm::collect_garbage`] after ten minutes.
     /// Everything is durable when this returns; when it fails, what was written meanwhile is left
     /// to garbage collection.
@@ -69,6 +70,7 @@ impl Swarm {
     pub async fn add_file<S, E>(
         &self,
         body: S,
+        profile: CidProfile,
         pin: Option<Option<String>>,
     ) -> Result<Added, ContentError>
     where
@@ -79,7 +81,7 @@ impl Swarm {
         self.store().await?;
         let (pieces, cut) = mpsc::channel(PIECES);
         let (batches, written) = mpsc::channel(BATCHES);
-        let cutter = tokio::task::spawn_blocking(move || cut_up(cut, &batches));
+        let cutter = tokio::task::spawn_blocking(move || cut_up(cut, profile, &batches));
         let writer = write_batches(self.blocks_dir(), written);
         let mut body = std::pin::pin!(body);
         while let Some(piece) = body.next().await {
@@ -103,6 +105,7 @@ impl Swarm {
     pub async fn add_folder(
         &self,
         entries: Vec<NewEntry>,
+        profile: CidProfile,
         pin: Option<Option<String>>,
     ) -> Result<Added, ContentError> {
         let _gate = self.shared.content.gate.read().await;
@@ -112,14 +115,14 @@ impl Swarm {
             let (cid, size) = match entry.target {
                 EntryTarget::Content(cid) => (cid, self.whole_size(&cid).await?),
                 EntryTarget::Symlink(target) => {
-                    let top = build::symlink(&target, &mut made);
+                    let top = build::symlink(&target, profile, &mut made);
                     (top.cid, top.size)
                 }
             };
             let name = entry.name;
             links.push(Link { cid, name, size });
         }
-        let top = build::folder(links, &mut made)
+        let top = build::folder(links, profile, &mut made)
             .map_err(|(name, reason)| ContentError::Name { name, reason })?;
         let root = made
             .pop()
@@ -180,21 +183,22 @@ impl Swarm {
 /// broke off or the blocks cannot be passed on.
 fn cut_up(
     mut pieces: mpsc::Receiver<Option<Vec<u8>>>,
+    profile: CidProfile,
     batches: &mpsc::Sender<Vec<Made>>,
 ) -> Option<(Top, Made)> {
-    let mut builder = FileBuilder::default();
-    let mut chunk = Vec::with_capacity(CHUNK);
+    let (mut builder, chunk_size) = (FileBuilder::new(profile), build::chunk_size(profile));
+    let mut chunk = Vec::with_capacity(chunk_size);
     let mut made = Vec::new();
     loop {
         let piece = pieces.blocking_recv()?;
         let Some(piece) = piece else { break };
         let mut piece = piece.as_slice();
         while !piece.is_empty() {
-            let (now, later) = piece.split_at(piece.len().min(CHUNK - chunk.len()));
+            let (now, later) = piece.split_at(piece.len().min(chunk_size - chunk.len()));
             chunk.extend_from_slice(now);
             piece = later;
-            if chunk.len() == CHUNK {
-                let whole = std::mem::replace(&mut chunk, Vec::with_capacity(CHUNK));
+            if chunk.len() == chunk_size {
+                let whole = std::mem::replace(&mut chunk, Vec::with_capacity(chunk_size));
                 builder.push(whole, &mut made);
             }
         }

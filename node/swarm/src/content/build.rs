@@ -1,20 +1,32 @@
-//! Files and folders as blocks, the way `ipfs add --cid-version=1 --raw-leaves` of Kubo lays them
-//! out: chunks of 256 KiB as raw leaves, balanced trees of at most 174 links, SHA-256, and folders
-//! that become hash trees beyond 256 KiB of names and CIDs. The same content has the same CID.
+//! Files and folders as blocks: balanced trees of chunks, SHA-256, and large folders as hash trees. The same
+//! content has the same CID in every program that follows the same profile (IPIP-499).
 
 use cid::Cid;
+use pagi_api::content::CidProfile;
 use pagi_messages::check_name;
 
 use super::dagpb::{DAG_PB, Link, Node, RAW, cid_of};
 use super::hamt;
 use super::unixfs::{Kind, UnixFs};
 
-/// Bytes of a chunk.
-pub(crate) const CHUNK: usize = 256 * 1024;
-/// Links of an inner node of a file.
-const WIDTH: usize = 174;
-/// Bytes of names and CIDs from which on a folder becomes a hash tree.
+/// Bytes of a folder beyond which it becomes a hash tree.
 const SHARD_FROM: usize = 256 * 1024;
+
+/// Bytes of a chunk.
+pub(crate) fn chunk_size(profile: CidProfile) -> usize {
+    match profile {
+        CidProfile::KuboV1 | CidProfile::V0Of2015 => 256 * 1024,
+        CidProfile::V1Of2025 => 1024 * 1024,
+    }
+}
+
+/// Links of an inner node of a file.
+fn width(profile: CidProfile) -> usize {
+    match profile {
+        CidProfile::KuboV1 | CidProfile::V0Of2015 => 174,
+        CidProfile::V1Of2025 => 1024,
+    }
+}
 
 /// A block that was made.
 pub(crate) type Made = (Cid, Vec<u8>);
@@ -32,12 +44,31 @@ pub(crate) struct Top {
 /// Builds a file chunk by chunk. It holds one level of open links for each level of the tree.
 #[derive(Debug, Default)]
 pub(crate) struct FileBuilder {
+    profile: CidProfile,
     levels: Vec<Vec<Top>>,
 }
 
 impl FileBuilder {
+    pub(crate) fn new(profile: CidProfile) -> Self {
+        Self {
+            profile,
+            levels: Vec::new(),
+        }
+    }
+
     /// Takes the next chunk; finished blocks go to `out`.
     pub(crate) fn push(&mut self, chunk: Vec<u8>, out: &mut Vec<Made>) {
+        if self.profile == CidProfile::V0Of2015 {
+            // A CID of version 0 cannot name bare bytes.
+            let bytes = chunk.len() as u64;
+            let data = UnixFs {
+                size: Some(bytes),
+                data: (bytes > 0).then_some(chunk),
+                ..UnixFs::new(Kind::File)
+            };
+            let leaf = emit(Vec::new(), &data, self.profile, out);
+            return self.place(0, Top { bytes, ..leaf }, out);
+        }
         let leaf = Top {
             cid: cid_of(RAW, &chunk),
             bytes: chunk.len() as u64,
@@ -60,7 +91,7 @@ impl FileBuilder {
             match open.as_slice() {
                 [top] if last => return *top,
                 _ => {
-                    let above = inner(&open, out);
+                    let above = inner(&open, self.profile, out);
                     self.place(level + 1, above, out);
                 }
             }
@@ -76,17 +107,17 @@ impl FileBuilder {
             return;
         };
         // A full node is closed only when another child comes: it may be the top.
-        let full = (open.len() == WIDTH).then(|| std::mem::take(open));
+        let full = (open.len() == width(self.profile)).then(|| std::mem::take(open));
         open.push(child);
         if let Some(full) = full {
-            let above = inner(&full, out);
+            let above = inner(&full, self.profile, out);
             self.place(level + 1, above, out);
         }
     }
 }
 
 /// The node over some parts of a file.
-fn inner(parts: &[Top], out: &mut Vec<Made>) -> Top {
+fn inner(parts: &[Top], profile: CidProfile, out: &mut Vec<Made>) -> Top {
     let bytes = parts.iter().map(|part| part.bytes).sum();
     let data = UnixFs {
         size: Some(bytes),
@@ -98,12 +129,17 @@ fn inner(parts: &[Top], out: &mut Vec<Made>) -> Top {
         name: String::new(),
         size: part.size,
     });
-    let top = emit(links.collect(), &data, out);
+    let top = emit(links.collect(), &data, profile, out);
     Top { bytes, ..top }
 }
 
 /// Puts a node out; `bytes` of the result is 0.
-pub(super) fn emit(links: Vec<Link>, data: &UnixFs, out: &mut Vec<Made>) -> Top {
+pub(super) fn emit(
+    links: Vec<Link>,
+    data: &UnixFs,
+    profile: CidProfile,
+    out: &mut Vec<Made>,
+) -> Top {
     let below: u64 = links
         .iter()
         .fold(0, |sum, link| sum.saturating_add(link.size));
@@ -112,8 +148,12 @@ pub(super) fn emit(links: Vec<Link>, data: &UnixFs, out: &mut Vec<Made>) -> Top 
         data: Some(data.encode()),
     };
     let block = node.encode();
+    let cid = cid_of(DAG_PB, &block);
     let top = Top {
-        cid: cid_of(DAG_PB, &block),
+        cid: match profile {
+            CidProfile::V0Of2015 => Cid::new_v0(*cid.hash()).unwrap_or(cid),
+            CidProfile::KuboV1 | CidProfile::V1Of2025 => cid,
+        },
         bytes: 0,
         size: below.saturating_add(block.len() as u64),
     };
@@ -122,12 +162,12 @@ pub(super) fn emit(links: Vec<Link>, data: &UnixFs, out: &mut Vec<Made>) -> Top 
 }
 
 /// A symbolic link.
-pub(crate) fn symlink(target: &str, out: &mut Vec<Made>) -> Top {
+pub(crate) fn symlink(target: &str, profile: CidProfile, out: &mut Vec<Made>) -> Top {
     let data = UnixFs {
         data: Some(target.as_bytes().to_vec()),
         ..UnixFs::new(Kind::Symlink)
     };
-    emit(Vec::new(), &data, out)
+    emit(Vec::new(), &data, profile, out)
 }
 
 /// A folder of `entries`, whose names are checked.
@@ -136,6 +176,7 @@ pub(crate) fn symlink(target: &str, out: &mut Vec<Made>) -> Top {
 /// What is wrong with which name.
 pub(crate) fn folder(
     mut entries: Vec<Link>,
+    profile: CidProfile,
     out: &mut Vec<Made>,
 ) -> Result<Top, (String, &'static str)> {
     entries.sort_by(|a, b| a.name.cmp(&b.name));
@@ -149,19 +190,86 @@ pub(crate) fn folder(
             return Err((a.name.clone(), "is there twice"));
         }
     }
-    let weight: usize = entries
-        .iter()
-        .map(|entry| entry.name.len() + entry.cid.to_bytes().len())
-        .sum();
+    let mut flat = Vec::new();
+    let top = emit(
+        entries.clone(),
+        &UnixFs::new(Kind::Folder),
+        profile,
+        &mut flat,
+    );
+    let weight: usize = match profile {
+        CidProfile::V1Of2025 => flat.iter().map(|(_, block)| block.len()).sum(),
+        CidProfile::KuboV1 | CidProfile::V0Of2015 => entries
+            .iter()
+            .map(|entry| entry.name.len() + entry.cid.encoded_len())
+            .sum(),
+    };
     if weight > SHARD_FROM {
-        return Ok(hamt::build(&entries, out));
+        return Ok(hamt::build(&entries, profile, out));
     }
-    Ok(emit(entries, &UnixFs::new(Kind::Folder), out))
+    out.append(&mut flat);
+    Ok(top)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const CHUNK: usize = 256 * 1024;
+
+    fn folder(entries: Vec<Link>, out: &mut Vec<Made>) -> Result<Top, (String, &'static str)> {
+        super::folder(entries, CidProfile::default(), out)
+    }
+
+    /// As ipfs-unixfs-importer 17.1.1 gives them. Of the folders, the second is a hash tree in the newer profile alone.
+    #[test]
+    fn the_profiles_give_the_cids_of_another_importer() {
+        for (profile, expected) in [
+            (
+                CidProfile::V0Of2015,
+                [
+                    "QmbFMke1KXqnYyBBWxB74N4c5SBnJMVAiMNRcGu6x1AwQH",
+                    "QmVygzXjZeGrQn1X9rw3f3TQWRvFvhgHcLa8CopS6TdV55",
+                    "QmTdtwzKMjtWmGptPoCaK83huuRM7EWJXfHLnZi5nbF1A4",
+                    "QmNfUUsZabb4wmcSqUrg5erAtsQFrVejNi59g7xJvCDeXb",
+                    "QmTxQG5hpCUXvQAHbd3y8uUdu4EADFkQywsL5Xty4h3SRd",
+                    "QmTF9RX4ZY9GHZ6jatzPc7uMoKphSXe2SSNJ4pQMghx2Z2",
+                ],
+            ),
+            (
+                CidProfile::V1Of2025,
+                [
+                    "bafkreihdwdcefgh4dqkjv67uzcmw7ojee6xedzdetojuzjevtenxquvyku",
+                    "bafkreidyuyttca6rpq42bnqsnyrgz3dq4mztp5f4ni4am5abwvfdhz4ovu",
+                    "bafybeigqr2ulyhu7r6rmratednc5n7y6s4bl4yui725mm45qk7o2ydor3m",
+                    "bafybeia6b3up3b3jstwhipkwuldmvrfz357iaev2vngipf5sldxfjrr4ye",
+                    "bafybeidr4nbdanmd2uavtnymrbmqdcyhdknoehizj3z3il3wvslh4p6qti",
+                    "bafybeiakb67n2hl36khj3jtjpgjmgm32rej3uxuywtqxxuslxlr3quuteu",
+                ],
+            ),
+        ] {
+            let file = |size: usize| {
+                let bytes: Vec<u8> = (0..size).map(|at| (at % 251) as u8).collect();
+                let mut builder = FileBuilder::new(profile);
+                for chunk in bytes.chunks(chunk_size(profile)) {
+                    builder.push(chunk.to_vec(), &mut Vec::new());
+                }
+                builder.finish(&mut Vec::new())
+            };
+            let Top { cid, size, .. } = file(11);
+            let folder = |entries| {
+                let link = |n| Link {
+                    cid,
+                    size,
+                    name: format!("entry number {n:05}"),
+                };
+                super::folder((0..entries).map(link).collect(), profile, &mut Vec::new()).unwrap()
+            };
+            let tops = [[0, 11, 3_000_000].map(file), [2, 4300, 5200].map(folder)].concat();
+            let cids: Vec<String> = tops.iter().map(|top| top.cid.to_string()).collect();
+            assert_eq!(cids, expected);
+        }
+    }
 
     fn file(chunks: &[Vec<u8>]) -> (Top, Vec<Made>) {
         let mut out = Vec::new();

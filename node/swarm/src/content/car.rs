@@ -1,4 +1,7 @@
-//! CAR version 1: a header that names roots, then blocks, each with its length and CID.
+//! CAR version 1: a header that names roots, then blocks, each with its length and CID. Of version 2 the
+//! version 1 inside it is read (ipld.io/specs/transport/car/carv2).
+
+use std::ops::Range;
 
 use cid::Cid;
 use serde::{Deserialize, Serialize};
@@ -9,6 +12,10 @@ use super::wire::{put_varint, take_varint};
 const MAX_HEADER: u64 = 64 * 1024;
 /// Longest block with its CID, in bytes.
 const MAX_SECTION: u64 = 2 * 1024 * 1024 + 256;
+/// What version 2 begins with.
+const V2_PRAGMA: &[u8; 11] = b"\x0a\xa1\x67version\x02";
+/// Bytes of that and of the header after it: 16 of flags, then offset and size of the data, and offset of the index.
+const V2_HEADER_END: u64 = 51;
 
 #[derive(Serialize, Deserialize)]
 struct Header {
@@ -56,6 +63,8 @@ pub(crate) struct Reader {
     /// Bytes of the parts given out so far.
     pub(crate) offset: u64,
     begun: bool,
+    /// Where the data of a version 2 is; before it is padding, and after it an index.
+    data: Option<Range<u64>>,
 }
 
 impl Reader {
@@ -73,7 +82,27 @@ impl Reader {
     /// # Errors
     /// What is wrong at [`Reader::offset`].
     pub(crate) fn next(&mut self) -> Result<Option<Part>, &'static str> {
-        let rest = self.buffer.get(self.start..).unwrap_or_default();
+        if self.offset == 0 && self.rest().starts_with(V2_PRAGMA) {
+            let number =
+                |at: usize| Some(u64::from_le_bytes(*self.rest().get(at..)?.first_chunk()?));
+            let (Some(start), Some(size)) = (number(27), number(35)) else {
+                return Ok(None);
+            };
+            let end = start.checked_add(size).filter(|_| start >= V2_HEADER_END);
+            self.data = Some(start..end.ok_or("the header of version 2 names no data")?);
+        }
+        let mut room = usize::MAX;
+        if let Some(data) = self.data.clone() {
+            self.skip(data.start.saturating_sub(self.offset));
+            if self.offset >= data.end {
+                self.skip(u64::MAX);
+            }
+            if !data.contains(&self.offset) {
+                return Ok(None);
+            }
+            room = usize::try_from(data.end - self.offset).unwrap_or(room);
+        }
+        let rest = self.rest();
         let mut input = rest;
         let Some(length) = take_varint(&mut input) else {
             return match rest.len() < 10 {
@@ -92,20 +121,38 @@ impl Reader {
         let Some(body) = input.get(..length) else {
             return Ok(None);
         };
+        let used = rest.len() - input.len() + length;
+        if used > room {
+            return Err("a block goes beyond the end of the data");
+        }
         let part = match self.begun {
             false => read_header(body)?,
             true => read_section(body)?,
         };
         self.begun = true;
-        let used = rest.len() - input.len() + length;
-        self.start += used;
-        self.offset += used as u64;
+        self.skip(used as u64);
         Ok(Some(part))
+    }
+
+    fn rest(&self) -> &[u8] {
+        self.buffer.get(self.start..).unwrap_or_default()
+    }
+
+    /// Passes over so many bytes, or over all that are here.
+    fn skip(&mut self, bytes: u64) {
+        let bytes = bytes.min(self.rest().len() as u64);
+        self.start += bytes as usize;
+        self.offset += bytes;
     }
 
     /// Whether the CAR may end here.
     pub(crate) fn is_whole(&self) -> bool {
-        self.begun && self.start == self.buffer.len()
+        self.begun
+            && self.rest().is_empty()
+            && self
+                .data
+                .as_ref()
+                .is_none_or(|data| self.offset >= data.end)
     }
 }
 
@@ -114,7 +161,7 @@ fn read_header(body: &[u8]) -> Result<Part, &'static str> {
         serde_ipld_dagcbor::from_slice(body).map_err(|_| "no CAR: the header cannot be read")?;
     match header.version {
         1 => Ok(Part::Roots(header.roots)),
-        _ => Err("not CAR version 1"),
+        _ => Err("neither CAR version 1 nor 2"),
     }
 }
 
@@ -175,8 +222,31 @@ mod tests {
         assert!(read(&[0xff; 40], 40).is_err());
         let mut version = bytes.clone();
         let at = version.windows(7).position(|w| w == b"version").unwrap();
-        version[at + 7] = 2;
-        assert_eq!(read(&version, 100), Err("not CAR version 1"));
+        version[at + 7] = 3;
+        assert_eq!(read(&version, 100), Err("neither CAR version 1 nor 2"));
+    }
+
+    #[test]
+    fn of_version_2_the_data_is_read_and_all_of_it() {
+        let (data, parts) = sample();
+        let wrapped = |start: u64, size: usize| {
+            let numbers = [0, 0, start, size as u64, 0].map(u64::to_le_bytes).concat();
+            [V2_PRAGMA, &numbers[..], &[0; 9], &data, b"an index"].concat()
+        };
+        let whole = wrapped(60, data.len());
+        for step in [1, 7, 4096, whole.len()] {
+            assert_eq!(read(&whole, step).as_ref(), Ok(&parts), "{step}");
+        }
+        let last = section(&cid_of(RAW, &[7; 5000]), &[7; 5000]).len();
+        assert!(read(&whole[..60 + data.len() - last], 100).is_err());
+        for (start, size) in [
+            (0, data.len()),
+            (u64::MAX, 1),
+            (60, 0),
+            (60, data.len() - 1),
+        ] {
+            assert!(read(&wrapped(start, size), 100).is_err(), "{start} {size}");
+        }
     }
 
     proptest! {

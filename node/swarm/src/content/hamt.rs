@@ -1,6 +1,8 @@
 //! Folders as hash trees: 256 places a node, filled by one byte after the other of the name's
 //! murmur3 hash.
 
+use pagi_api::content::CidProfile;
+
 use super::build::{Made, Top, emit};
 use super::dagpb::Link;
 use super::unixfs::{Kind, UnixFs};
@@ -13,12 +15,17 @@ pub(super) const FANOUT: u64 = 256;
 pub(super) const DIGITS: usize = 2;
 
 /// Builds the tree of `entries`, whose names differ.
-pub(super) fn build(entries: &[Link], out: &mut Vec<Made>) -> Top {
+pub(super) fn build(entries: &[Link], profile: CidProfile, out: &mut Vec<Made>) -> Top {
     let hashed = entries.iter().map(|link| (hash(&link.name), link));
-    shard(hashed.collect(), 0, out)
+    shard(hashed.collect(), 0, profile, out)
 }
 
-fn shard(entries: Vec<([u8; 8], &Link)>, depth: usize, out: &mut Vec<Made>) -> Top {
+fn shard(
+    entries: Vec<([u8; 8], &Link)>,
+    depth: usize,
+    profile: CidProfile,
+    out: &mut Vec<Made>,
+) -> Top {
     let mut places: Vec<Vec<([u8; 8], &Link)>> = vec![Vec::new(); 256];
     for (hash, link) in entries {
         // Names whose whole hashes agree share the last place; no two such names are known.
@@ -40,7 +47,7 @@ fn shard(entries: Vec<([u8; 8], &Link)>, depth: usize, out: &mut Vec<Made>) -> T
                 ..(*link).clone()
             })),
             _ => {
-                let below = shard(found, depth + 1, out);
+                let below = shard(found, depth + 1, profile, out);
                 links.push(Link {
                     cid: below.cid,
                     name: format!("{place:02X}"),
@@ -59,7 +66,7 @@ fn shard(entries: Vec<([u8; 8], &Link)>, depth: usize, out: &mut Vec<Made>) -> T
         fanout: Some(FANOUT),
         ..UnixFs::new(Kind::Shard)
     };
-    emit(links, &data, out)
+    emit(links, &data, profile, out)
 }
 
 /// The first half of the 128-bit murmur3 hash of a name, big-endian.

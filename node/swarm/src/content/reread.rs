@@ -35,6 +35,7 @@ pub fn node(bytes: &[u8]) -> Option<Vec<u8>> {
 #[must_use]
 pub fn car_of_folder(files: &[(&str, &[&[u8]])], spread: bool) -> Option<Vec<u8>> {
     let (mut made, mut entries): (Vec<Made>, Vec<Link>) = Default::default();
+    let profile = pagi_api::content::CidProfile::default();
     for (name, chunks) in files {
         let mut file = FileBuilder::default();
         for chunk in *chunks {
@@ -42,7 +43,7 @@ pub fn car_of_folder(files: &[(&str, &[&[u8]])], spread: bool) -> Option<Vec<u8>
         }
         let tops = [
             ((*name).to_owned(), file.finish(&mut made)),
-            (format!("{name}.link"), symlink(name, &mut made)),
+            (format!("{name}.link"), symlink(name, profile, &mut made)),
         ];
         entries.extend(tops.map(|(name, top)| Link {
             cid: top.cid,
@@ -51,8 +52,8 @@ pub fn car_of_folder(files: &[(&str, &[&[u8]])], spread: bool) -> Option<Vec<u8>
         }));
     }
     let top = match spread {
-        true => hamt::build(&entries, &mut made),
-        false => folder(entries, &mut made).ok()?,
+        true => hamt::build(&entries, profile, &mut made),
+        false => folder(entries, profile, &mut made).ok()?,
     };
     let mut out = car::header(&[top.cid]);
     for (cid, data) in &made {

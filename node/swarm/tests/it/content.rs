@@ -46,7 +46,11 @@ async fn add(swarm: &Swarm, data: &[u8], pin: bool) -> Cid {
         .map(|piece| Ok::<_, std::io::Error>(piece.to_vec()))
         .collect();
     let added = swarm
-        .add_file(stream::iter(pieces), pin.then_some(None))
+        .add_file(
+            stream::iter(pieces),
+            Default::default(),
+            pin.then_some(None),
+        )
         .await
         .unwrap();
     assert_eq!(added.bytes, data.len() as u64);
@@ -59,7 +63,7 @@ async fn folder(swarm: &Swarm, entries: &[(&str, Cid)], pin: bool) -> Cid {
         target: EntryTarget::Content(*cid),
     });
     let added = swarm
-        .add_folder(entries.collect(), pin.then_some(None))
+        .add_folder(entries.collect(), Default::default(), pin.then_some(None))
         .await;
     added.unwrap().cid
 }
@@ -169,7 +173,10 @@ async fn folders_nest_and_hold_any_name() {
             name: bad.into(),
             target: EntryTarget::Content(one),
         };
-        let refused = a.swarm.add_folder(vec![entry], None).await;
+        let refused = a
+            .swarm
+            .add_folder(vec![entry], Default::default(), None)
+            .await;
         assert!(
             matches!(refused, Err(ContentError::Name { .. })),
             "{refused:?}"
@@ -179,7 +186,12 @@ async fn folders_nest_and_hold_any_name() {
         name: "link".into(),
         target: EntryTarget::Symlink("in/x".into()),
     };
-    let linked = a.swarm.add_folder(vec![link], None).await.unwrap().cid;
+    let linked = a
+        .swarm
+        .add_folder(vec![link], Default::default(), None)
+        .await
+        .unwrap()
+        .cid;
     let listed = a.swarm.list_folder(&source, &linked).await.unwrap();
     assert_eq!(listed[0].target.as_deref(), Some("in/x"));
 }
@@ -439,7 +451,7 @@ async fn garbage_that_waits_for_a_long_file_keeps_nobody_from_storing() {
     let a = node(216, |_| ()).await;
     let (end, body) = mpsc::unbounded::<Result<Vec<u8>, std::io::Error>>();
     end.unbounded_send(Ok(content(13, 100))).unwrap();
-    let mut adding = pin!(a.swarm.add_file(body, None));
+    let mut adding = pin!(a.swarm.add_file(body, Default::default(), None));
     assert!(poll!(adding.as_mut()).is_pending());
     let mut collecting = pin!(a.swarm.collect_garbage(&[]));
     assert!(poll!(collecting.as_mut()).is_pending());
@@ -478,7 +490,10 @@ async fn an_add_that_breaks_off_leaves_no_pin_and_can_be_repeated() {
         Ok(data[..3 * CHUNK].to_vec()),
         Err(std::io::Error::other("the wire was cut")),
     ]);
-    let failed = a.swarm.add_file(broken, Some(None)).await;
+    let failed = a
+        .swarm
+        .add_file(broken, Default::default(), Some(None))
+        .await;
     assert!(
         matches!(failed, Err(ContentError::BrokenOff(_))),
         "{failed:?}"

@@ -38,7 +38,7 @@ fn what_is_early_or_late_is_no_fault_of_who_passed_it_on() {
     assert_eq!(refused(&early), Heard::Known);
     // What is forged or malformed is, whatever the time.
     let mut forged = one.clone();
-    forged["credentialSubject"]["reputation_score"] = json!(0.5);
+    forged["credentialSubject"]["reputationScore"] = json!(0.5);
     let mut stretched = one.clone();
     stretched["validUntil"] = json!("2100-01-01T00:00:00Z");
     for bad in [forged, stretched, proof_over, json!({}), json!("x")] {
@@ -92,7 +92,7 @@ fn signatures_are_checked_once_and_standings_reckoned_when_something_changed() {
     let first = store.standings(roots.clone(), Did::clone, NOW);
     // Were the document read again, its signature would not hold now.
     if let Some(slot) = store.slots.get_mut("one") {
-        slot.kept.document["credentialSubject"]["reputation_score"] = json!(0.25);
+        slot.kept.document["credentialSubject"]["reputationScore"] = json!(0.25);
     }
     assert!(Arc::ptr_eq(
         &first,

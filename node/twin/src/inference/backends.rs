@@ -34,6 +34,7 @@ impl Reading {
                     return Err(ModelError::Refused {
                         url: self.server.base.clone(),
                         cause: words(complaint),
+                        is_about_request: false,
                     });
                 }
                 self.request
@@ -96,13 +97,21 @@ impl Completions for Server {
     }
 }
 
-/// What another node learns of a failure. The server's address is not its business.
+/// What another node learns of a failure. The server's address, and what it says of the key or the account, stay here.
 fn for_borrower(error: ModelError) -> ModelFailure {
+    tracing::info!(%error, "the model server gave no answer for another node");
     let is_about_tools = error.is_about_tools();
     match error {
-        ModelError::Refused { cause, .. } if is_about_tools => ModelFailure::Refused(cause),
-        ModelError::Refused { cause, .. } => {
-            ModelFailure::Unavailable(format!("its model server refused: {cause}"))
+        ModelError::Refused {
+            cause,
+            is_about_request: true,
+            ..
+        } => ModelFailure::Refused(cause),
+        ModelError::Refused { .. } if is_about_tools => {
+            ModelFailure::Refused("its model server takes no tools".into())
+        }
+        ModelError::Refused { .. } => {
+            ModelFailure::Unavailable("its model server refused; the log there says why".into())
         }
         _ => ModelFailure::Unavailable("its model server does not answer".into()),
     }
@@ -160,5 +169,31 @@ fn failure(fault: ModelFault) -> ModelFailure {
             ModelFailure::Refused(fault.to_string())
         }
         _ => ModelFailure::Unavailable(fault.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_borrower_learns_what_is_wrong_with_its_request_and_nothing_of_the_account() {
+        for (cause, is_about_request) in [
+            ("too long", true),
+            ("no credit", false),
+            ("no tools on plan 7", false),
+        ] {
+            let url = "http://server".to_owned();
+            let error = ModelError::Refused {
+                url,
+                cause: cause.into(),
+                is_about_request,
+            };
+            let told = for_borrower(error).to_string();
+            assert!(
+                told.contains(cause) == is_about_request && !told.contains("http"),
+                "{told}"
+            );
+        }
     }
 }

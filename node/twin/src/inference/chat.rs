@@ -48,6 +48,8 @@ pub enum ModelError {
         url: String,
         /// What it said.
         cause: String,
+        /// The request is at fault, and not the key, the account or the server.
+        is_about_request: bool,
     },
     /// The answer did not come in time.
     #[error("the model server at {url} did not answer within {seconds} s")]

@@ -59,12 +59,12 @@ fn with_given(schema: &Value, given: &Map<String, Value>) -> Value {
 
 /// What a model is told before it writes. It begins alike for all requests, so that it is read once.
 fn conversation(tool: &ToolInfo, request: &str) -> Vec<Value> {
-    let end = tool.description.floor_char_boundary(MAX_DESCRIPTION_BYTES);
-    let mut about = format!(
-        "The tool is `{}`: {}",
-        tool.name,
-        tool.description.get(..end).unwrap_or_default()
-    );
+    let short = |text: &str| {
+        text.split_at(text.floor_char_boundary(MAX_DESCRIPTION_BYTES))
+            .0
+            .to_owned()
+    };
+    let mut about = format!("The tool is `{}`: {}", tool.name, short(&tool.description));
     for (name, property) in tool.parameters["properties"]
         .as_object()
         .into_iter()
@@ -73,11 +73,16 @@ fn conversation(tool: &ToolInfo, request: &str) -> Vec<Value> {
         let description = property["description"]
             .as_str()
             .unwrap_or("as its name says");
-        about.push_str(&format!("\n- {name}: {description}"));
+        about.push_str(&format!("\n- {name}: {}", short(description)));
     }
     let say = |role: &str, text: &str| json!({"role": role, "content": text});
     let rules = "You fill in the parameters of a tool. Answer with JSON alone. Take all values from the request.";
-    let mut messages = vec![say("system", &format!("{rules}\n{about}"))];
+    // A tool's author wrote its description, so that gets none of the system's authority.
+    let mut messages = vec![
+        say("system", rules),
+        say("user", &about),
+        say("assistant", "Ready."),
+    ];
     for example in &tool.examples {
         if let Some(parameters) = &example.parameters {
             messages.push(say("user", &example.request));

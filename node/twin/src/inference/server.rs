@@ -181,6 +181,7 @@ impl Server {
         let own = own.map_err(|too_long| ModelError::Refused {
             url: self.base.clone(),
             cause: too_long.to_string(),
+            is_about_request: true,
         })?;
         let url = match &own {
             Some(_) => format!("{}/api/chat", self.root()),
@@ -210,6 +211,7 @@ impl Server {
             return Err(ModelError::Refused {
                 url: self.base.clone(),
                 cause: refusal(status, &body),
+                is_about_request: matches!(status.as_u16(), 400 | 413 | 422),
             });
         }
     }

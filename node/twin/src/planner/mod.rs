@@ -512,7 +512,10 @@ fn explore(
             } else if orders::may_keep(goal) {
                 HOW_TO_KEEP.to_owned()
             } else {
-                drafted.by = By::Talk;
+                // Words alone do not tell an order from small talk, and a model would say that it was done.
+                if asks && !is_personal(goal) {
+                    drafted.by = By::Talk;
+                }
                 nothing_fits(knowledge)
             });
         }

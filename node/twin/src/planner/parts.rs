@@ -244,18 +244,35 @@ pub fn parts_by_meaning(goal: &str) -> Vec<Part> {
             || orders::change(text).is_some()
             || orders::note(text).is_some()
     };
-    let leads_up = |(at, part): (usize, &Part)| {
-        let is_preamble =
-            at == 0 && !is_request(&part.goal) && found.iter().all(|part| part.undone.is_none());
+    let is_plain = found.iter().all(|part| part.undone.is_none());
+    let leads_up = |at: usize, part: &Part| {
+        let is_preamble = at == 0 && is_plain && !is_request(&part.goal);
         is_preamble || part.undone.is_none() && super::only_tells(&part.goal)
     };
-    if found.len() > 1 && found.iter().enumerate().any(leads_up) {
+    let requests = found
+        .iter()
+        .enumerate()
+        .filter(|(at, part)| !leads_up(*at, part));
+    let requests = requests.count();
+    if requests < 2 && requests < found.len() && found.len() > 1 {
         return vec![Part {
             goal: goal.to_owned(),
             undone: None,
         }];
     }
-    found
+    let (mut joined, mut before) = (Vec::new(), String::new());
+    for (at, part) in found.iter().enumerate() {
+        if leads_up(at, part) && at + 1 < found.len() {
+            before.push_str(&format!("{}. ", part.goal.trim_end_matches('.')));
+        } else {
+            let goal = std::mem::take(&mut before) + &part.goal;
+            joined.push(Part {
+                goal,
+                ..part.clone()
+            });
+        }
+    }
+    joined
 }
 
 /// Why the planner leaves `part` undone for what it says, if it does. `after` says that other parts come
@@ -387,6 +404,17 @@ mod tests {
 
     fn texts(goal: &str) -> Vec<String> {
         parts(goal).into_iter().map(|part| part.goal).collect()
+    }
+
+    #[test]
+    fn what_leads_up_to_a_request_stays_with_it_and_swallows_no_other() {
+        for (goal, count) in [
+            ("I had 12 eggs, 5 broke. How many are left?", 1),
+            ("Good morning. What time is it? How full is the disk?", 2),
+            ("What time is it? How full is the disk?", 2),
+        ] {
+            assert_eq!(parts_by_meaning(goal).len(), count, "{goal}");
+        }
     }
 
     #[test]

@@ -172,7 +172,11 @@ async fn a_goal_nothing_fits_fails_in_plain_words() {
         "{}",
         failed.output
     );
-    assert!(failed.output.contains("PAGI_LLM_URL"), "{}", failed.output);
+    assert!(
+        failed.output.contains("`pagi model list`"),
+        "{}",
+        failed.output
+    );
     let emotion = rig.mind.emotion(&twin).unwrap();
     assert!(emotion.valence < 0.0, "{emotion:?}");
 }

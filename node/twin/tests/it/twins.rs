@@ -22,7 +22,7 @@ async fn a_twin_has_a_did_of_its_own_and_its_state_can_be_patched_by_many() {
     let document = twin.did_document.unwrap();
     assert_eq!(document["id"], twin.did.as_str());
     assert!(
-        document["keyAgreement"][0]["publicKeyMultibase"]
+        document["verificationMethod"][1]["publicKeyMultibase"]
             .as_str()
             .unwrap()
             .starts_with("z6LS")

@@ -14,7 +14,7 @@ fn a_reputation_credential_says_what_was_put_in() {
     let credential = credential();
     assert_eq!(
         credential["type"],
-        json!(["VerifiableCredential", "ReputationCredential"])
+        json!(["VerifiableCredential", "PAGIReputationCredential"])
     );
     assert_eq!(credential["issuer"], issuer().did().as_str());
     assert_eq!(credential["validFrom"], "2027-01-15T07:59:50Z");
@@ -109,7 +109,7 @@ fn what_could_not_be_verified_is_not_issued() {
         assert!(matches!(
             issue(score, json!(1), NOW, NOW),
             Err(CredentialError::Malformed {
-                member: "reputation_score",
+                member: "reputationScore",
                 ..
             })
         ));
@@ -193,4 +193,23 @@ proptest! {
         prop_assert!((reputation_score - score).abs() <= score.abs() * 1e-15 + 1e-6);
         prop_assert_eq!(found, contributions);
     }
+}
+
+#[test]
+fn a_credential_in_the_words_of_an_earlier_version_still_holds() {
+    let mut earlier: Value = serde_json::from_str(include_str!("earlier_credential.json")).unwrap();
+    let then = 1798228000;
+    let claims = verify(&earlier, then).unwrap().claims;
+    assert!(matches!(
+        claims,
+        Claims::Reputation {
+            reputation_score: 0.5,
+            ..
+        }
+    ));
+    earlier["@context"] = credential()["@context"].take();
+    assert_eq!(
+        verify(&earlier, then).unwrap_err(),
+        CredentialError::UnknownContext
+    );
 }

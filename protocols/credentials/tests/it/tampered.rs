@@ -25,7 +25,7 @@ fn without_proof() -> Value {
 #[test]
 fn each_failure_has_its_reason() {
     let mut changed = credential();
-    changed["credentialSubject"]["reputation_score"] = json!(1.0);
+    changed["credentialSubject"]["reputationScore"] = json!(1.0);
     assert_eq!(
         verify(&changed, NOW),
         Err(ProofError::WrongSignature {
@@ -155,7 +155,12 @@ fn a_sound_signature_does_not_make_nonsense_believable() {
     }
     let contexts: [Change; 4] = [
         |credential| credential["@context"] = json!("https://www.w3.org/ns/credentials/v2"),
-        |credential| credential["@context"] = json!([contexts()[1], contexts()[0]]),
+        |credential| {
+            credential["@context"] = json!([
+                contexts("PAGIReputationCredential")[1],
+                contexts("PAGIReputationCredential")[0]
+            ])
+        },
         |credential| credential["@context"][1]["role"] = json!("urn:other:role"),
         |credential| {
             credential["@context"]
@@ -172,13 +177,13 @@ fn a_sound_signature_does_not_make_nonsense_believable() {
     }
     let malformed: [(&str, Change); 9] = [
         ("type", |credential| {
-            credential["type"] = json!("ReputationCredential")
+            credential["type"] = json!("PAGIReputationCredential")
         }),
         ("type", |credential| {
             credential["type"] = json!(["VerifiableCredential"])
         }),
         ("type", |credential| {
-            credential["type"] = json!(["VerifiableCredential", 7, "ReputationCredential"]);
+            credential["type"] = json!(["VerifiableCredential", 7, "PAGIReputationCredential"]);
         }),
         ("credentialSubject", |credential| {
             credential["credentialSubject"] = json!([])
@@ -186,8 +191,8 @@ fn a_sound_signature_does_not_make_nonsense_believable() {
         ("credentialSubject.id", |credential| {
             credential["credentialSubject"]["id"] = json!(7)
         }),
-        ("reputation_score", |credential| {
-            credential["credentialSubject"]["reputation_score"] = json!("1.0");
+        ("reputationScore", |credential| {
+            credential["credentialSubject"]["reputationScore"] = json!("1.0");
         }),
         ("validFrom", |credential| {
             credential["validFrom"] = json!("2027-01-15")
@@ -278,7 +283,7 @@ fn under_each_suite_each_failure_has_its_own_reason() {
         let good = under(suite);
         assert!(verify(&good, NOW).is_ok(), "{suite:?}");
         let mut changed = good.clone();
-        changed["credentialSubject"]["reputation_score"] = json!(1);
+        changed["credentialSubject"]["reputationScore"] = json!(1);
         let changed = verify(&changed, NOW).unwrap_err();
         let mut swapped = good.clone();
         swapped["issuer"] = mallory().did().as_str().into();
@@ -310,20 +315,20 @@ fn under_each_suite_each_failure_has_its_own_reason() {
 fn what_means_the_same_in_rdf_is_not_taken_for_the_same() {
     // The signature holds in each case, for JSON-LD would make nothing of the difference.
     for (at, value) in [
-        ("/credentialSubject/reputation_score", json!([0.875])),
+        ("/credentialSubject/reputationScore", json!([0.875])),
         ("/issuer", json!([issuer().did().as_str()])),
         ("/issuer", json!({"id": issuer().did().as_str()})),
         (
             "/type",
-            json!(["ReputationCredential", "VerifiableCredential"]),
+            json!(["PAGIReputationCredential", "VerifiableCredential"]),
         ),
         ("/validFrom", json!({"@value": "2027-01-15T07:59:50Z"})),
         (
-            "/@context/1/reputation_score",
-            json!({"@id": "urn:pagi:credentials#reputation_score"}),
+            "/@context/1/reputationScore",
+            json!({"@id": "urn:pagi:credentials#reputationScore"}),
         ),
         (
-            "/credentialSubject/reputation_score",
+            "/credentialSubject/reputationScore",
             json!(0.875_000_000_000_000_1),
         ),
     ] {

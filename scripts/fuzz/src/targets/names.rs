@@ -27,7 +27,7 @@ pub fn did(data: &[u8]) -> bool {
     let document = did.document().expect("a DID has a document");
     assert_eq!(document["id"], did.as_str());
     if let Ok(id) = did.agreement_key_id() {
-        assert_eq!(document["keyAgreement"][0]["id"], id);
+        assert_eq!(document["keyAgreement"][0], id);
     }
     let json = serde_json::to_string(&did).expect("a DID is JSON");
     assert_eq!(serde_json::from_str::<Did>(&json).expect("and back"), did);

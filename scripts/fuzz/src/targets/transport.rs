@@ -82,7 +82,12 @@ pub fn lending_seeds() -> Vec<Vec<u8>> {
     let asks = [
         Ask::Offer,
         Ask::File { cid, offset: 7 },
-        Ask::Start { id, request, begun },
+        Ask::Start {
+            id,
+            model: "m".into(),
+            request,
+            begun,
+        },
         Ask::Next { id, from: 2 },
     ];
     let batch = Batch {
