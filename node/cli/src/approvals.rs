@@ -230,7 +230,7 @@ fn listed(found: &Approvals, width: Option<usize>) -> String {
 
 fn settled(call: &Approval) -> String {
     match call.state {
-        ApprovalState::Done => match tool::result_text(&call.result) {
+        ApprovalState::Done => match tool::result_text(only_text(&call.result)) {
             text if text.trim().is_empty() => "done".to_owned(),
             text => text,
         },
@@ -240,6 +240,12 @@ fn settled(call: &Approval) -> String {
         ),
         _ => format!("`{}` is not called", render::clean_line(&call.tool)),
     }
+}
+
+/// The text of a result that holds nothing else; else all of it.
+fn only_text(result: &Value) -> &Value {
+    let is_alone = result.as_object().is_some_and(|members| members.len() == 1);
+    result.get("text").filter(|_| is_alone).unwrap_or(result)
 }
 
 /// Asks for the user's word on calls that a goal left waiting, where somebody is at the terminal. Gives whether all

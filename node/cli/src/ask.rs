@@ -5,6 +5,7 @@ mod files;
 use std::{io::IsTerminal, path::PathBuf};
 
 use clap::Args;
+use pagi_api::approvals::{ApprovalState, Approvals};
 use pagi_api::goal::{Attachment, GoalRequest, GoalStatus, Interaction, Plan, PlanRequest, Step};
 use serde::Deserialize;
 
@@ -104,7 +105,17 @@ async fn converse(
     ctx: &Context,
 ) -> anyhow::Result<()> {
     ctx.note("Type a goal. Ctrl-C stops the twin's goals under way; Ctrl-D ends the conversation.");
-    while let Some(line) = approvals::line("> ").await? {
+    loop {
+        let line = match approvals::line("> ").await {
+            Ok(Some(line)) => line,
+            Ok(None) => break,
+            // As in a shell, Ctrl-C drops what was typed.
+            Err(error) if is_interruption(&error) => {
+                ctx.note("\nCtrl-D ends the conversation");
+                continue;
+            }
+            Err(error) => return Err(error),
+        };
         let Ok(goal) = whole(&[line]) else {
             continue;
         };
@@ -128,11 +139,27 @@ async fn converse(
             Err(Some(error)) if error.status.is_some() => {
                 ctx.note(&format!("{}; {}", error.cause, error.next))
             }
-            _ => ended?,
+            _ => {
+                ended?;
+                continue;
+            }
+        }
+        let Approvals { calls, .. } = client.get("/approvals").await?;
+        if calls
+            .iter()
+            .any(|call| call.state == ApprovalState::Waiting)
+        {
+            ctx.note("`pagi approvals` shows what still waits for your word");
         }
     }
     ctx.note("");
     Ok(())
+}
+
+fn is_interruption(error: &anyhow::Error) -> bool {
+    error
+        .downcast_ref::<CliError>()
+        .is_some_and(|error| error.code == INTERRUPTED)
 }
 
 /// Runs a goal: shows its steps as they end, then its output.

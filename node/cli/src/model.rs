@@ -242,6 +242,9 @@ async fn choose(args: UseArgs, ctx: &Context, files: &Files) -> anyhow::Result<(
     }
     config::set_model(&ctx.data_dir, &url, name, &lenders)?;
     let engine = reload(ctx).await?.map(|view| view.engine);
+    if !lenders.is_empty() && engine.is_some() {
+        peers::say_who_does_not_lend(ctx, name, &lenders).await?;
+    }
     if !lenders.is_empty() && known(name).is_some() && files.in_use(Use::Meaning).is_none() {
         ctx.note("a model this small does not choose tools: `pagi model pull all-minilm-l6-v2` gets one that does");
     }

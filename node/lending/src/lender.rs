@@ -179,8 +179,10 @@ fn is_self_contained(request: &Value) -> bool {
     fn list(value: &Value) -> impl Iterator<Item = &Value> {
         value.as_array().into_iter().flatten()
     }
-    let is_inline = |part: &Value| match part["type"].as_str() {
-        Some("text") => true,
+    // Some servers act on further members, whatever the type says.
+    let is_pair = |value: &Value| value.as_object().is_some_and(|members| members.len() == 2);
+    let is_inline = |part: &Value| match part["type"].as_str().filter(|_| is_pair(part)) {
+        Some("text") => part["text"].is_string(),
         Some("image_url") => part["image_url"]["url"]
             .as_str()
             .is_some_and(|url| url.starts_with("data:")),
@@ -189,8 +191,10 @@ fn is_self_contained(request: &Value) -> bool {
     let is_plain = |message: &Value| {
         !message["content"].is_object() && list(&message["content"]).all(is_inline)
     };
-    list(&request["messages"]).all(is_plain)
-        && list(&request["tools"]).all(|tool| tool["type"] == "function")
+    !request["messages"].is_object()
+        && !request["tools"].is_object()
+        && list(&request["messages"]).all(is_plain)
+        && list(&request["tools"]).all(|tool| is_pair(tool) && tool["type"] == "function")
 }
 
 impl Lender {
@@ -232,11 +236,9 @@ impl Lender {
                 has: self.models.shared(),
             }),
             Ask::File { cid, offset } => self.range(&cid, offset).await.unwrap_or_default(),
-            Ask::Start { .. } | Ask::Next { .. } if !may_borrow => {
-                encode(&Batch::unavailable(format!(
-                    "it does not lend its model to this node: `pagi model lend {node}` there does"
-                )))
-            }
+            Ask::Start { .. } | Ask::Next { .. } if !may_borrow => encode(&Batch::unavailable(
+                format!("it does not lend to this node; run `pagi model lend {node}` there"),
+            )),
             Ask::Start {
                 id,
                 model,

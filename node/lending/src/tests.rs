@@ -379,6 +379,7 @@ async fn a_request_reaches_only_the_chosen_model_and_makes_it_fetch_nothing() {
     for request in [
         picture("http://127.0.0.1/picture.png"),
         with(json!({"type": "file", "file": {"file_id": "f"}})),
+        with(json!({"type": "text", "text": "", "more": 1})),
         json!({"tools": [{"type": "web_search"}]}),
     ] {
         assert!(!is_answered(&borrower, request).await);

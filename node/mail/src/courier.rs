@@ -375,10 +375,11 @@ impl Courier for SwarmCourier {
         };
         match self.http.deliver(to, url, packed).await {
             Ok(()) => Ok(Delivered::Stored),
-            // The address may be an old one. Where the swarm fails too, the sender learns what is wrong with it.
-            Err(error @ DeliveryError::Later(_)) => {
-                self.deliver_in_swarm(to, packed).await.or(Err(error))
-            }
+            // The address may be an old one.
+            Err(error @ DeliveryError::Later(_)) => match self.deliver_in_swarm(to, packed).await {
+                Err(DeliveryError::Later(_)) => Err(error),
+                settled => settled,
+            },
             Err(error) => Err(error),
         }
     }

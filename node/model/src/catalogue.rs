@@ -153,7 +153,7 @@ pub const CATALOGUE: [Known; 5] = [
     Known {
         name: "smollm2-360m",
         r#use: Use::Text,
-        about: "chooses tools and writes short texts; English, 0.5 GB of memory",
+        about: "fills in tool calls and writes short texts; English, 0.5 GB of memory",
         licence: "Apache-2.0",
         repository: "HuggingFaceTB/SmolLM2-360M-Instruct",
         files: &[

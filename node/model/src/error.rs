@@ -64,7 +64,7 @@ pub enum Use {
     Meaning,
     /// Finds notes better than the model for meaning, which does it otherwise.
     Notes,
-    /// Writes text and chooses tools.
+    /// Writes text and the parameters of tools.
     Text,
 }
 

@@ -331,6 +331,15 @@ impl Mind {
             drafted.plan.missing = vec![hint.clone()];
         }
         if drafted.by == By::Talk
+            && let Some(look) = planner::look_first(goal, &knowledge)
+        {
+            trace.planned(&look.plan, start).await?;
+            let found = self.run_plan(trace, playbook, tools, goal, look).await?;
+            if found.judged.reached {
+                return Ok(found);
+            }
+        }
+        if drafted.by == By::Talk
             && hint.is_none()
             && let Some(model) = self.assistant()
         {

@@ -99,6 +99,24 @@ fn node_called(name: &str, twins: &[KnownTwin]) -> Result<Did, CliError> {
     Err(CliError::new(cause, next))
 }
 
+/// Warns of those `lenders` that would not answer now.
+pub(super) async fn say_who_does_not_lend(
+    ctx: &Context,
+    model: &str,
+    lenders: &[Did],
+) -> Result<(), CliError> {
+    let view: ModelsView = ctx.client()?.get("/models").await?;
+    for lender in lenders {
+        let offer = view.peers.iter().find(|peer| peer.node == lender.as_str());
+        match offer.and_then(|peer| peer.lends.as_deref()) {
+            Some(lent) if lent == model => {}
+            Some(lent) => ctx.note(&format!("{lender} lends `{}`, not this model", clean_line(lent))),
+            None => ctx.note(&format!("{lender} is away or lends nothing to this node; `pagi model lend` there changes that")),
+        }
+    }
+    Ok(())
+}
+
 /// The nodes that lend `model` to this one now, where the user has let all of them into the swarm.
 pub(super) async fn lenders_of(client: &Client, model: &str) -> Result<Vec<Did>, CliError> {
     let view: ModelsView = match client.get("/models").await {

@@ -96,19 +96,26 @@ async fn a_chosen_node_thinks_with_the_model_of_another_and_calls_its_own_tools(
 
     desk_home.json(&["model", "lend", "--stop"]).await;
     assert_eq!(laptop.ask(&twin, "And again?").await["status"], "failed");
-    desk_home.json(&["model", "lend", &laptop.ready.did]).await;
-    desk_home.json(&["stop", "--yes"]).await;
-    assert_eq!(laptop.ask(&twin, "And again?").await["status"], "failed");
-    assert!(
-        server.asked().is_empty(),
-        "neither a stranger nor a stopped node reaches the model"
-    );
+    assert!(server.asked().is_empty(), "a stranger reached the model");
 
     laptop_home.json(&["model", "use", "planner"]).await;
     assert_eq!(
         laptop.ask(&twin, "What is 2 + 2?").await["status"],
         "completed"
     );
+
+    desk_home.json(&["model", "lend", &laptop.ready.did]).await;
+    offers(&laptop, 1).await;
+    until("the MO to pull the kill switch", async || {
+        for home in [&laptop_home, &desk_home] {
+            if home.pagi(&["stop", "--yes"]).await.code == Some(0) {
+                return Ok(());
+            }
+        }
+        Err("neither node may".to_owned())
+    })
+    .await;
+    offers(&laptop, 0).await;
 }
 
 #[tokio::test]
@@ -244,5 +251,40 @@ async fn soak_the_model_in_a_node_is_lent_and_has_the_bytes_of_the_catalogue() {
     assert_eq!(
         laptop_home.json(&["model", "test"]).await["calls_tools"],
         true
+    );
+}
+
+#[tokio::test]
+async fn a_lender_without_credit_keeps_that_to_itself_and_the_next_one_answers() {
+    let broke = ModelServer::start(|_| Reply::Status(400, "Your credit is too low")).await;
+    let paid = ModelServer::start(|_| Reply::Stream(text(ANSWER))).await;
+    let homes = [Home::new(), Home::new(), Home::new()];
+    let laptop = homes[0].start().await;
+    let desk = with_model(&homes[1], &broke, &laptop).await;
+    let spare = with_model(&homes[2], &paid, &laptop).await;
+    for home in &homes[1..] {
+        home.json(&["model", "lend", &laptop.ready.did]).await;
+    }
+    offers(&laptop, 2).await;
+    let twin = laptop.twin().await;
+    let words = [
+        "model",
+        "use",
+        "big",
+        "--peer",
+        &desk.ready.did,
+        "--peer",
+        &spare.ready.did,
+    ];
+    homes[0].json(&words[..5]).await;
+    let failed = laptop.ask(&twin, "What is the sum?").await;
+    assert!(
+        failed["status"] == "failed" && !failed.to_string().contains("credit"),
+        "{failed}"
+    );
+    homes[0].json(&words).await;
+    assert_eq!(
+        laptop.ask(&twin, "What is the sum?").await["output"],
+        ANSWER
     );
 }

@@ -115,6 +115,8 @@ async fn a_research_question_is_answered_by_a_twin_that_allows_it_and_in_its_thr
     let message = json!({"to_did": bob_did, "body": "are you there?"});
     let refused = first.http.post(&path, &message).await;
     assert_eq!(refused.status, 502, "{}", refused.text());
+    let by_old_url = json!({"to_did": bob_did, "body": "hello?", "to_url": "http://127.0.0.1:1"});
+    assert_eq!(first.http.post(&path, &by_old_url).await.status, 502);
     homes[1].json(&["msg", "block", "--undo", &alice_did]).await;
     let sent = first.post(&path, message).await;
     assert_eq!(sent["status"], "delivered", "{sent}");

@@ -115,6 +115,7 @@ async fn a_note_is_found_in_other_words_than_it_was_told_in() {
         "Remember that Lena takes no sugar in her coffee",
         "Remember that the doctor moved my check-up to the 14th",
         "Remember that the bins are emptied on Wednesdays",
+        "Remember that I know Rust and Python",
     ] {
         node.ask(&twin, note).await;
     }
@@ -122,6 +123,7 @@ async fn a_note_is_found_in_other_words_than_it_was_told_in() {
         ("When is my medical appointment?", "14th"),
         ("How does Lena like her drink?", "no sugar"),
         ("On which day is the rubbish collected?", "Wednesdays"),
+        ("What programming languages do I know?", "Rust and Python"),
     ] {
         let asked = node.ask(&twin, question).await;
         let output = asked["output"].as_str().unwrap();

@@ -34,7 +34,7 @@ impl Reading {
                     return Err(ModelError::Refused {
                         url: self.server.base.clone(),
                         cause: words(complaint),
-                        is_about_request: false,
+                        is_too_long: false,
                     });
                 }
                 self.request
@@ -104,7 +104,7 @@ fn for_borrower(error: ModelError) -> ModelFailure {
     match error {
         ModelError::Refused {
             cause,
-            is_about_request: true,
+            is_too_long: true,
             ..
         } => ModelFailure::Refused(cause),
         ModelError::Refused { .. } if is_about_tools => {
@@ -177,8 +177,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_borrower_learns_what_is_wrong_with_its_request_and_nothing_of_the_account() {
-        for (cause, is_about_request) in [
+    fn a_borrower_learns_that_its_request_is_too_long_and_nothing_of_the_account() {
+        for (cause, is_too_long) in [
             ("too long", true),
             ("no credit", false),
             ("no tools on plan 7", false),
@@ -187,11 +187,11 @@ mod tests {
             let error = ModelError::Refused {
                 url,
                 cause: cause.into(),
-                is_about_request,
+                is_too_long,
             };
             let told = for_borrower(error).to_string();
             assert!(
-                told.contains(cause) == is_about_request && !told.contains("http"),
+                told.contains(cause) == is_too_long && !told.contains("http"),
                 "{told}"
             );
         }

@@ -48,8 +48,8 @@ pub enum ModelError {
         url: String,
         /// What it said.
         cause: String,
-        /// The request is at fault, and not the key, the account or the server.
-        is_about_request: bool,
+        /// The model has no room for the request.
+        is_too_long: bool,
     },
     /// The answer did not come in time.
     #[error("the model server at {url} did not answer within {seconds} s")]

@@ -181,7 +181,7 @@ impl Server {
         let own = own.map_err(|too_long| ModelError::Refused {
             url: self.base.clone(),
             cause: too_long.to_string(),
-            is_about_request: true,
+            is_too_long: true,
         })?;
         let url = match &own {
             Some(_) => format!("{}/api/chat", self.root()),
@@ -208,10 +208,11 @@ impl Server {
                 pause = (pause * 2).min(LONGEST_PAUSE);
                 continue;
             }
+            let cause = refusal(status, &body);
             return Err(ModelError::Refused {
                 url: self.base.clone(),
-                cause: refusal(status, &body),
-                is_about_request: matches!(status.as_u16(), 400 | 413 | 422),
+                is_too_long: is_too_long(status, &cause),
+                cause,
             });
         }
     }
@@ -340,6 +341,19 @@ async fn document(mut response: Response) -> String {
         }
     }
     String::from_utf8_lossy(&body).into_owned()
+}
+
+/// Whether a refusal is about the length of the request. The status alone does not say: some give 400 for no credit.
+fn is_too_long(status: StatusCode, cause: &str) -> bool {
+    let names_length = [
+        "context length",
+        "context size",
+        "context window",
+        "too long",
+    ]
+    .iter()
+    .any(|words| cause.contains(words));
+    status == StatusCode::PAYLOAD_TOO_LARGE || status == StatusCode::BAD_REQUEST && names_length
 }
 
 /// Whether the server may answer later: it has too much to do, or loads its model.

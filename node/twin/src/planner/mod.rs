@@ -559,6 +559,28 @@ fn why_not(goal: &str, tool: &ToolInfo) -> Option<String> {
     })
 }
 
+/// A look into the notes for a question about the user that no tool seems to be for. A model would make its answer up.
+#[must_use]
+pub fn look_first(goal: &str, knowledge: &Knowledge<'_>) -> Option<Drafted> {
+    let lower = goal.to_lowercase();
+    let asks_advice = lower
+        .split(|c: char| !c.is_alphabetic())
+        .any(|word| ["you", "your", "should"].contains(&word));
+    if !knowledge.has_memories || !is_question(goal) || !is_personal(goal) || asks_advice {
+        return None;
+    }
+    let (step, parameters) = look_back(goal, &Slots::parse(goal), knowledge)?;
+    let mut drafted = Drafted::of(goal);
+    drafted.push(
+        step,
+        parameters,
+        "it is about you: looking for it in memory".to_owned(),
+        0.0,
+        true,
+    );
+    Some(drafted)
+}
+
 /// A look into memory for what the goal is about.
 fn look_back(goal: &str, slots: &Slots, knowledge: &Knowledge<'_>) -> Option<(CaseStep, Value)> {
     let tool = knowledge.tools.iter().find(|tool| tool.name == RECALL)?;

@@ -247,7 +247,8 @@ pub fn parts_by_meaning(goal: &str) -> Vec<Part> {
     let is_plain = found.iter().all(|part| part.undone.is_none());
     let leads_up = |at: usize, part: &Part| {
         let is_preamble = at == 0 && is_plain && !is_request(&part.goal);
-        is_preamble || part.undone.is_none() && super::only_tells(&part.goal)
+        let tells = super::only_tells(&part.goal) && !ASKS.is_match(&without_literals(&part.goal));
+        is_preamble || part.undone.is_none() && tells
     };
     let requests = found
         .iter()
@@ -262,7 +263,11 @@ pub fn parts_by_meaning(goal: &str) -> Vec<Part> {
     }
     let (mut joined, mut before) = (Vec::new(), String::new());
     for (at, part) in found.iter().enumerate() {
-        if leads_up(at, part) && at + 1 < found.len() {
+        // An order is known by how it begins.
+        let takes_it = |next: &Part| {
+            orders::note(&next.goal).is_none() && orders::change(&next.goal).is_none()
+        };
+        if leads_up(at, part) && found.get(at + 1).is_some_and(takes_it) {
             before.push_str(&format!("{}. ", part.goal.trim_end_matches('.')));
         } else {
             let goal = std::mem::take(&mut before) + &part.goal;
@@ -411,7 +416,10 @@ mod tests {
         for (goal, count) in [
             ("I had 12 eggs, 5 broke. How many are left?", 1),
             ("Good morning. What time is it? How full is the disk?", 2),
-            ("What time is it? How full is the disk?", 2),
+            (
+                "Show which twins are active. What time is it? How full is the disk?",
+                3,
+            ),
         ] {
             assert_eq!(parts_by_meaning(goal).len(), count, "{goal}");
         }
