@@ -38,7 +38,7 @@ use crate::{
     reflection::Lesson,
     trace::Trace,
     twins::{check_goal, elapsed_ms},
-    understood::{NOT_NOTED, understood},
+    understood::{NOT_NOTED, has_close_note, understood},
 };
 
 /// What thinking and acting came to.
@@ -335,7 +335,7 @@ impl Mind {
         {
             trace.planned(&look.plan, start).await?;
             let found = self.run_plan(trace, playbook, tools, goal, look).await?;
-            if found.judged.reached {
+            if found.judged.reached && has_close_note(&found.calls) {
                 return Ok(found);
             }
         }

@@ -73,3 +73,10 @@ fn best_notes(found: &Value) -> Option<String> {
         ),
     }
 }
+
+/// Whether a look into memory found a note that is close enough to answer a question which was not known to be for it.
+pub(crate) fn has_close_note(calls: &[Call]) -> bool {
+    const CLOSE: f64 = 0.45;
+    let mut found = calls.iter().filter_map(|call| call.result.as_ref().ok());
+    found.any(|found| found["memories"][0]["score"].as_f64() >= Some(CLOSE))
+}

@@ -49,6 +49,11 @@ async fn a_chosen_node_thinks_with_the_model_of_another_and_calls_its_own_tools(
     let mut server = ModelServer::start(calculates).await;
     let (laptop_home, desk_home) = (Home::new(), Home::new());
     let laptop = laptop_home.start().await;
+    // As a founder it may pull the kill switch.
+    let desk = desk_home.start().await;
+    let founder = format!("[node]\nfounders = [\"{}\"]\n", desk.ready.did);
+    desk.kill().await;
+    std::fs::write(desk_home.data().join("config.toml"), founder).unwrap();
     let desk = with_model(&desk_home, &server, &laptop).await;
     let twin = laptop.twin().await;
 
@@ -106,15 +111,7 @@ async fn a_chosen_node_thinks_with_the_model_of_another_and_calls_its_own_tools(
 
     desk_home.json(&["model", "lend", &laptop.ready.did]).await;
     offers(&laptop, 1).await;
-    until("the MO to pull the kill switch", async || {
-        for home in [&laptop_home, &desk_home] {
-            if home.pagi(&["stop", "--yes"]).await.code == Some(0) {
-                return Ok(());
-            }
-        }
-        Err("neither node may".to_owned())
-    })
-    .await;
+    desk_home.json(&["stop", "--yes"]).await;
     offers(&laptop, 0).await;
 }
 

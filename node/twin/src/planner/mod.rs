@@ -565,12 +565,13 @@ pub fn look_first(goal: &str, knowledge: &Knowledge<'_>) -> Option<Drafted> {
     let lower = goal.to_lowercase();
     let asks_advice = lower
         .split(|c: char| !c.is_alphabetic())
-        .any(|word| ["you", "your", "should"].contains(&word));
+        .any(|word| ["you", "your", "should", "can", "how"].contains(&word));
     if !knowledge.has_memories || !is_question(goal) || !is_personal(goal) || asks_advice {
         return None;
     }
     let (step, parameters) = look_back(goal, &Slots::parse(goal), knowledge)?;
     let mut drafted = Drafted::of(goal);
+    drafted.by = By::Meaning;
     drafted.push(
         step,
         parameters,
