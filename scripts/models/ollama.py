@@ -1,10 +1,9 @@
 """A real Ollama (`ollama` on the path, or --ollama) with a small model, behind one node and borrowed by another.
 
-Shows that a goal beyond Ollama's default window is read whole, that one beyond the model's is refused with the
-reason, and that Ollama goes on with an answer that another lender began.
+Shows that a goal beyond Ollama's default window is read whole, and that one beyond the model's is refused with the
+reason.
 """
 
-import json
 import os
 import subprocess
 import tempfile
@@ -14,7 +13,9 @@ import urllib.request
 import rival
 from with_models import Swarm, Unreachable, arguments, ask, free_port, infer, verdict
 
-NAME = "smollm2-135m"
+MODEL = "smollm2-135m"
+# Under its own name the node would know it as a small model, and let the planner lead.
+NAME = "tried"
 SENTENCE = "The river runs past the old mill. "
 SENTENCE_TOKENS = 8
 
@@ -53,20 +54,16 @@ def aims(options, url):
             dense = infer(laptop, "1234567890" * 1000, max_tokens=4)
         except Unreachable as error:
             dense = error
-        begun = [{"role": "user", "content": "Count from one to ten."}, {"role": "assistant", "content": "one, two, three,"}]
-        request = {"model": NAME, "messages": begun, "stream": False, "options": {"num_predict": 4, "temperature": 0}}
-        rest = json.load(urllib.request.urlopen(f"{url}/api/chat", json.dumps(request).encode()))["message"]["content"]
-    print(f"5,000 tokens: {read}\n20,000 tokens: {refused['output']}\n10,000 digits: {dense}\ngoes on with: {rest!r}")
+    print(f"5,000 tokens: {read}\n20,000 tokens: {refused['output']}\n10,000 digits: {dense}")
     return {"a goal beyond the default window is read whole": read["prompt_tokens"] > 5000,
-            "one beyond the model's window is refused": refused["status"] == "failed" and isinstance(dense, Unreachable),
-            "an answer is continued": rest.strip().startswith("four")}
+            "one beyond the model's window is refused": refused["status"] == "failed" and isinstance(dense, Unreachable)}
 
 
 def main():
     parser = arguments(__doc__)
     parser.add_argument("--ollama", default="ollama")
     options = parser.parse_args()
-    file, url = rival.model_file(NAME, options.cache), f"http://127.0.0.1:{free_port()}"
+    file, url = rival.model_file(MODEL, options.cache), f"http://127.0.0.1:{free_port()}"
     with tempfile.TemporaryDirectory() as home:
         environment = {**os.environ, "HOME": home, "OLLAMA_HOST": url, "OLLAMA_NO_CLOUD": "1"}
         server = subprocess.Popen([options.ollama, "serve"], env=environment, stderr=subprocess.DEVNULL,

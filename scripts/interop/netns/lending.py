@@ -39,9 +39,7 @@ class StandIn(http.server.BaseHTTPRequestHandler):
         self.begin()
         if self.path != "/api/chat":
             return self.wfile.write(b"{}")
-        last = asked["messages"][-1]
-        rest = ANSWER[len(last["content"]) if last["role"] == "assistant" else 0:]
-        words = [word + " " for word in rest.split()][:asked["options"].get("num_predict")]
+        words = [word + " " for word in ANSWER.split()][:asked["options"].get("num_predict")]
         for word in [*words, ""]:
             time.sleep(WORD_S)
             line = {"message": {"role": "assistant", "content": word}, "done": not word}

@@ -68,26 +68,12 @@ impl Server {
     }
 }
 
-/// Has a model go on with the text `begun`.
-fn continued(request: &mut Value, begun: &str) {
-    if let Some(messages) = request["messages"]
-        .as_array_mut()
-        .filter(|_| !begun.is_empty())
-    {
-        messages.push(json!({"role": "assistant", "content": begun}));
-    }
-}
-
 impl Completions for Server {
-    fn complete(&self, mut request: Value, begun: String) -> Parts {
+    fn complete(&self, request: Value, begun: String) -> Parts {
         let server = self.clone();
         let parts = async move {
-            // Other servers take a last message of the assistant as finished, and say something new.
-            let restarts = !begun.is_empty() && server.ollama().await.is_none();
-            if !restarts {
-                continued(&mut request, &begun);
-            }
-            let restart = stream::iter(restarts.then_some(Ok(Part::Restart)));
+            // A server may take a begun answer as finished and add another; in Ollama the model's template decides.
+            let restart = stream::iter((!begun.is_empty()).then_some(Ok(Part::Restart)));
             Ok(restart.chain(server.parts(request).await?))
         };
         stream::once(parts)
@@ -122,7 +108,12 @@ pub(super) struct BuiltIn(pub(super) Models);
 
 impl Completions for BuiltIn {
     fn complete(&self, mut request: Value, begun: String) -> Parts {
-        continued(&mut request, &begun);
+        if let Some(messages) = request["messages"]
+            .as_array_mut()
+            .filter(|_| !begun.is_empty())
+        {
+            messages.push(json!({"role": "assistant", "content": begun}));
+        }
         let models = self.0.clone();
         let (send, mut parts) = tokio::sync::mpsc::unbounded_channel();
         let (texts, reader) = (send.clone(), send.clone());

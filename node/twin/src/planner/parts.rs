@@ -29,7 +29,7 @@ const MOST_PARTS: usize = 6;
 const ON_A_CONDITION: &str = "the planner does not act on what it finds; a language model can";
 const ON_A_FINDING: &str =
     "the planner does not keep, or go on with, what another part finds; a language model can";
-const LATER: &str = "no time was understood; say it as in \"Remind me tomorrow at 9 to …\" or \"Every hour check …\"";
+const LATER: &str = "I keep no calendar; for later, say it as in \"Remind me tomorrow at 9 to …\" or \"Every hour check …\"";
 const ON_A_FIGURE: &str =
     "the planner calculates with what the goal says, not with what it measures";
 const TOO_MANY: &str = "that is more than the planner takes at once";
