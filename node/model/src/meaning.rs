@@ -50,9 +50,10 @@ impl Vector {
     #[must_use]
     pub fn likeness(&self, other: &Self) -> f32 {
         let pairs = self.steps.iter().zip(&other.steps);
-        let sum: i32 = pairs
-            .map(|(one, two)| i32::from(*one) * i32::from(*two))
-            .sum();
+        // No vector is long enough to overflow, and a check for it would keep the compiler from using SIMD.
+        let sum = pairs
+            .map(|(one, two)| i32::from(*one).wrapping_mul(i32::from(*two)))
+            .fold(0, i32::wrapping_add);
         sum as f32 * self.scale * other.scale
     }
 

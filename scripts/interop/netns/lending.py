@@ -20,7 +20,7 @@ from swarm_nodes import SocketConnection  # noqa: E402
 ANSWER = " ".join(f"Line {number}." for number in range(1, 21))
 WORD_S = 0.03
 ROUNDS = 21
-GOAL = "What is a lighthouse for, in ten short sentences?"
+GOAL = "What are the ten steps to bake a loaf of bread?"
 
 
 class StandIn(http.server.BaseHTTPRequestHandler):
@@ -77,7 +77,7 @@ def measure(borrower, lender, command):
             done = event
     wrote = [step["detail"] for step in done["steps"] if step["kind"] == "inference"]
     if done["status"] != "completed" or shown.strip() != done["output"].strip() or wrote[-1].count("did:key:") != 2:
-        raise SystemExit(f"not one whole answer by two lenders: shown {shown!r}; {json.dumps(done)}")
+        raise SystemExit(f"not one whole answer by two lenders: {wrote}; shown {shown!r}; {json.dumps(done)}")
     print(f"first token {later:.0f} ms later than on the lender; one whole answer by two lenders, "
           f"with {pause:.1f} s at most between two sentences")
 
