@@ -1,4 +1,4 @@
-"""The node's engine beside llama.cpp, on the same model and text: reading, writing, memory, and a second goal.
+"""The node's engine against llama.cpp, on the same model and text: reading, writing, memory, and a second goal.
 
 Each round starts both in fresh processes, one after the other. The figures are medians of the rounds.
 """

@@ -44,7 +44,7 @@ pub struct NodeInfo {
     /// How far this machine's clock is from those of other nodes; absent where they agree.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<String>,
-    /// The DID of a node that has lately heard another process with this node's key.
+    /// The DID of a node that has lately met another process with this node's key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_seen_by: Option<String>,
 }

@@ -1,7 +1,7 @@
 //! Notices when a node's key runs on two machines at once, as after its data directory was copied.
 //!
 //! The two never meet: the network takes each for the other. So each start of a node draws a number and says it to a
-//! few peers again and again. A peer that gets one number, then another, then the first again has heard two
+//! few peers again and again. A peer that gets one number, then another, then the first again has met two
 //! processes. A restart does not look like that, for the old number never comes back.
 
 use std::{
@@ -70,7 +70,7 @@ impl Copies {
         })
     }
 
-    /// The node that has lately heard a copy of this one.
+    /// The node that has lately met a copy of this one.
     pub fn witness(&self) -> Option<Did> {
         let noticed = self.noticed.lock().unwrap_or_else(PoisonError::into_inner);
         let (witness, at) = noticed.as_ref()?;

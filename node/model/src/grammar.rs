@@ -18,8 +18,8 @@ use crate::{
     tokens::Tokens,
 };
 
-/// Keywords that are passed on as they are. The others guide little or are refused by the grammar; whoever makes
-/// the call checks it against the whole schema.
+/// Keywords that are passed on as they are. The others guide little or are refused by the grammar; the caller
+/// checks the call against the whole schema.
 const KEPT: [&str; 8] = [
     "type", "enum", "const", "required", "minimum", "maximum", "minItems", "maxItems",
 ];

@@ -286,7 +286,7 @@ impl Mind {
         let founding = self.inner.collective.playbook();
         let founding =
             Playbook::from_document(founding.state.founding_settings()).unwrap_or_default();
-        // A small model has its own instructions for calls, and others beside them lead it astray.
+        // A small model has its own instructions for calls, and further ones lead it astray.
         let system = match model.is_small() && !request.tools.is_empty() {
             true => String::new(),
             false => founding.instructions.system_prompt,

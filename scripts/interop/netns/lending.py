@@ -20,7 +20,7 @@ from swarm_nodes import SocketConnection  # noqa: E402
 ANSWER = " ".join(f"Line {number}." for number in range(1, 21))
 WORD_S = 0.03
 ROUNDS = 21
-GOAL = "What are the ten steps to bake a loaf of bread?"
+GOAL = "What are the three steps to make a cup of tea?"
 
 
 class StandIn(http.server.BaseHTTPRequestHandler):
@@ -76,7 +76,8 @@ def measure(borrower, lender, command):
         if "status" in event and "output" in event and "steps" in event:
             done = event
     wrote = [step["detail"] for step in done["steps"] if step["kind"] == "inference"]
-    if done["status"] != "completed" or shown.strip() != done["output"].strip() or wrote[-1].count("did:key:") != 2:
+    # The output may end with a remark that the model reached its limit.
+    if done["status"] != "completed" or not done["output"].startswith(shown.strip()) or wrote[-1].count("did:key:") != 2:
         raise SystemExit(f"not one whole answer by two lenders: {wrote}; shown {shown!r}; {json.dumps(done)}")
     print(f"first token {later:.0f} ms later than on the lender; one whole answer by two lenders, "
           f"with {pause:.1f} s at most between two sentences")

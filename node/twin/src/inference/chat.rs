@@ -298,7 +298,9 @@ impl ChatModel {
             });
         }
         let turn = assembly.finish(&mut |text| on_text(&told.take(text)));
-        self.plain.store(assembly.is_plain(), Ordering::Relaxed);
+        // The models of the catalogue write no reasoning, even if an answer was cut short.
+        self.plain
+            .store(assembly.is_plain() || self.is_small(), Ordering::Relaxed);
         Ok(Turn {
             toolless,
             sources,

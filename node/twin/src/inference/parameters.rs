@@ -57,7 +57,7 @@ fn with_given(schema: &Value, given: &Map<String, Value>) -> Value {
     schema.into()
 }
 
-/// What a model is told before it writes. It begins alike for all requests, so that it is read once.
+/// What a model reads before it writes. It begins alike for all requests, so that it is read once.
 fn conversation(tool: &ToolInfo, request: &str) -> Vec<Value> {
     let short = |text: &str| {
         text.split_at(text.floor_char_boundary(MAX_DESCRIPTION_BYTES))

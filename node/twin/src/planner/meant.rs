@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{
     By, Drafted, Fits, Knowledge, RECALL, ToolInfo,
     filling::{choose, fill},
-    is_question, needs, nothing_fits,
+    is_personal, is_question, look_back, needs, nothing_fits,
     ordered::{Says, says},
     orders,
     slots::Slots,
@@ -104,6 +104,29 @@ pub(super) fn choose_by_meaning(
     };
     let parameters: Value = parameters;
     drafted.push(step, parameters, why.to_owned(), score.into(), true);
+}
+
+/// A look into the notes for a question about the user that no tool seems to be for. A model would make its answer up.
+#[must_use]
+pub fn look_first(goal: &str, knowledge: &Knowledge<'_>) -> Option<Drafted> {
+    let lower = goal.to_lowercase();
+    let asks_advice = lower
+        .split(|c: char| !c.is_alphabetic())
+        .any(|word| ["you", "your", "should", "can", "how"].contains(&word));
+    if !knowledge.has_memories || !is_question(goal) || !is_personal(goal) || asks_advice {
+        return None;
+    }
+    let (step, parameters) = look_back(goal, &Slots::parse(goal), knowledge)?;
+    let mut drafted = Drafted::of(goal);
+    drafted.by = By::Meaning;
+    drafted.push(
+        step,
+        parameters,
+        "it is about you: looking for it in memory".to_owned(),
+        0.0,
+        true,
+    );
+    Some(drafted)
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ use crate::lexical::{term_set, terms};
 pub use self::{
     conditional::{Conditional, reports_only_if},
     draft::{By, Drafted, Example, Fits, Knowledge, KnownCase, ToolInfo},
-    meant::best,
+    meant::{best, look_first},
     ordered::{orders_call, orders_reply},
     ranking::{parameter_words, taught},
 };
@@ -557,29 +557,6 @@ fn why_not(goal: &str, tool: &ToolInfo) -> Option<String> {
             "`{name}` may fit, but it changes things and the goal does not order it: begin with \"{order}\""
         )
     })
-}
-
-/// A look into the notes for a question about the user that no tool seems to be for. A model would make its answer up.
-#[must_use]
-pub fn look_first(goal: &str, knowledge: &Knowledge<'_>) -> Option<Drafted> {
-    let lower = goal.to_lowercase();
-    let asks_advice = lower
-        .split(|c: char| !c.is_alphabetic())
-        .any(|word| ["you", "your", "should", "can", "how"].contains(&word));
-    if !knowledge.has_memories || !is_question(goal) || !is_personal(goal) || asks_advice {
-        return None;
-    }
-    let (step, parameters) = look_back(goal, &Slots::parse(goal), knowledge)?;
-    let mut drafted = Drafted::of(goal);
-    drafted.by = By::Meaning;
-    drafted.push(
-        step,
-        parameters,
-        "it is about you: looking for it in memory".to_owned(),
-        0.0,
-        true,
-    );
-    Some(drafted)
 }
 
 /// A look into memory for what the goal is about.
