@@ -10,16 +10,13 @@ use pagi_api::goal::{Attachment, GoalRequest, GoalStatus, Interaction, Plan, Pla
 use serde::Deserialize;
 
 use super::{
-    CliError, Context, approvals, context,
+    CliError, Context, INTERRUPTED, approvals, context,
     select::{OptionalTwinArg, TwinArg},
 };
 use crate::{
     client::{Client, SseStream, encode, event_data},
     render,
 };
-
-/// The exit code after Ctrl-C.
-const INTERRUPTED: u8 = 130;
 
 /// `pagi ask`.
 #[derive(Debug, Args)]

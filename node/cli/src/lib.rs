@@ -402,10 +402,13 @@ async fn dispatch(
     }
 }
 
+/// The exit code after Ctrl-C.
+const INTERRUPTED: u8 = 130;
+
 /// The user pressed Ctrl-C.
 fn interrupted() -> CliError {
     CliError {
-        code: 130,
+        code: INTERRUPTED,
         ..CliError::new("stopped by Ctrl-C", "the same command starts again")
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! All of it is private requests ([`wire`]), so it is encrypted from end to end and gets through relays. The
 //! [`Borrower`] asks again and again for the next parts of an answer. The [`Lender`] replies as soon as it has
-//! some, and after [`HEARTBEAT`] without any: that is how a slow model is told from a dead machine.
+//! some, and after [`HEARTBEAT`] without any: so a borrower does not mistake a slow model for a dead machine.
 
 mod borrower;
 mod lender;

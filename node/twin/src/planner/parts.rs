@@ -245,16 +245,13 @@ pub fn parts_by_meaning(goal: &str) -> Vec<Part> {
             || orders::note(text).is_some()
     };
     let is_plain = found.iter().all(|part| part.undone.is_none());
-    let leads_up = |at: usize, part: &Part| {
+    let leads_up = |(at, part): (usize, &Part)| {
         let is_preamble = at == 0 && is_plain && !is_request(&part.goal);
         let tells = super::only_tells(&part.goal) && !ASKS.is_match(&without_literals(&part.goal));
         is_preamble || part.undone.is_none() && tells
     };
-    let requests = found
-        .iter()
-        .enumerate()
-        .filter(|(at, part)| !leads_up(*at, part));
-    let requests = requests.count();
+    let leads_up: Vec<bool> = found.iter().enumerate().map(leads_up).collect();
+    let requests = leads_up.iter().filter(|leads_up| !**leads_up).count();
     if requests < 2 && requests < found.len() && found.len() > 1 {
         return vec![Part {
             goal: goal.to_owned(),
@@ -262,12 +259,12 @@ pub fn parts_by_meaning(goal: &str) -> Vec<Part> {
         }];
     }
     let (mut joined, mut before) = (Vec::new(), String::new());
-    for (at, part) in found.iter().enumerate() {
+    for (at, (part, leads_up)) in found.iter().zip(leads_up).enumerate() {
         // An order is known by how it begins.
         let takes_it = |next: &Part| {
             orders::note(&next.goal).is_none() && orders::change(&next.goal).is_none()
         };
-        if leads_up(at, part) && found.get(at + 1).is_some_and(takes_it) {
+        if leads_up && found.get(at + 1).is_some_and(takes_it) {
             before.push_str(&format!("{}. ", part.goal.trim_end_matches('.')));
         } else {
             let goal = std::mem::take(&mut before) + &part.goal;
