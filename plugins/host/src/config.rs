@@ -1,31 +1,8 @@
 //! Limits the host applies, with their defaults.
 
-use std::fmt;
-use std::net::IpAddr;
+use pagi_egress::AddressCheck;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
-
-/// Judges an address before a connection to it is made; an error says why it may not be reached.
-#[derive(Clone)]
-pub struct AddressCheck(Arc<dyn Fn(IpAddr) -> Result<(), String> + Send + Sync>);
-
-impl AddressCheck {
-    /// A check by a function.
-    pub fn new(check: impl Fn(IpAddr) -> Result<(), String> + Send + Sync + 'static) -> Self {
-        Self(Arc::new(check))
-    }
-
-    pub(crate) fn judge(&self, address: IpAddr) -> Result<(), String> {
-        (self.0)(address)
-    }
-}
-
-impl fmt::Debug for AddressCheck {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("AddressCheck(…)")
-    }
-}
 
 /// Settings of a [`ToolHost`](crate::ToolHost).
 #[derive(Debug, Clone)]

@@ -4,20 +4,14 @@
 //! that is safe: when the connection was never made, or when the tool says that repeating it
 //! does no harm ([`Annotations::repeatable`](crate::Annotations::repeatable)) and the failure
 //! looks passing (502, 503, 504, a broken connection).
-//!
-//! Where the host has an [`AddressCheck`], every address is judged: one in the URL before anything is
-//! sent, one behind a name when the name is resolved. The connection goes to what was resolved and
-//! judged, so a name that changes its address in between changes nothing.
 
-use crate::config::{AddressCheck, HttpLimits};
+use crate::config::HttpLimits;
 use crate::error::{ToolError, excerpt};
 use backon::{ExponentialBuilder, Retryable};
-use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use pagi_egress::{AddressCheck, causes};
 use reqwest::{Client, Response, StatusCode};
 use serde_json::Value;
-use std::error::Error as _;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Duration;
 use url::{Host, Url};
 
@@ -26,57 +20,8 @@ pub(crate) fn client(
     limits: &HttpLimits,
     check: Option<&AddressCheck>,
 ) -> Result<Client, ToolError> {
-    // The TLS library wants its cryptography chosen once per process; one already chosen stays.
-    if rustls::crypto::CryptoProvider::get_default().is_none() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
-    }
-    let builder = || {
-        let builder = Client::builder()
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .connect_timeout(limits.connect_timeout)
-            .user_agent(concat!("pagi/", env!("CARGO_PKG_VERSION")));
-        match check {
-            Some(check) => builder.dns_resolver(Arc::new(Resolver(check.clone()))),
-            None => builder,
-        }
-    };
-    builder()
-        .build()
-        .or_else(|error| {
-            tracing::warn!(%error, "no TLS roots on this system, https tools will not work");
-            builder().tls_certs_only(std::iter::empty()).build()
-        })
+    pagi_egress::client(limits.connect_timeout, check)
         .map_err(|error| ToolError::failed(format!("no HTTP client: {}", causes(&error))))
-}
-
-/// Resolves names to the addresses that may be reached, and to no others.
-struct Resolver(AddressCheck);
-
-/// No address of a name may be reached.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct Forbidden(String);
-
-impl Resolve for Resolver {
-    fn resolve(&self, name: Name) -> Resolving {
-        let check = self.0.clone();
-        Box::pin(async move {
-            let (mut allowed, mut refusal) = (Vec::new(), None);
-            for address in tokio::net::lookup_host((name.as_str(), 0)).await? {
-                match check.judge(address.ip()) {
-                    Ok(()) => allowed.push(address),
-                    Err(why) => refusal = Some(Forbidden(why)),
-                }
-            }
-            match refusal {
-                Some(refusal) if allowed.is_empty() => {
-                    Err::<Addrs, Box<dyn std::error::Error + Send + Sync>>(refusal.into())
-                }
-                _ => Ok(Box::new(allowed.into_iter()) as Addrs),
-            }
-        })
-    }
 }
 
 /// Judges the address in `url`, where it holds one rather than a name.
@@ -146,14 +91,8 @@ struct Failure {
 
 impl Failure {
     fn network(url: &Url, error: &reqwest::Error) -> Self {
-        let mut cause = error.source();
-        while let Some(inner) = cause {
-            if let Some(Forbidden(reason)) = inner.downcast_ref() {
-                return Self::last(ToolError::Denied {
-                    reason: reason.clone(),
-                });
-            }
-            cause = inner.source();
+        if let Some(reason) = pagi_egress::refusal(error) {
+            return Self::last(ToolError::denied(reason));
         }
         let fate = if error.is_connect() {
             Fate::NeverSent
@@ -258,21 +197,6 @@ async fn refused(mut response: Response) -> ToolError {
     ToolError::Http {
         status,
         body_excerpt: excerpt(&body),
-    }
-}
-
-/// The deepest causes say what happened; the outer layers only that something did.
-pub(crate) fn causes(error: &reqwest::Error) -> String {
-    let mut text = Vec::new();
-    let mut cause = error.source();
-    while let Some(inner) = cause {
-        text.push(inner.to_string());
-        cause = inner.source();
-    }
-    if text.is_empty() {
-        error.to_string()
-    } else {
-        text.join(": ")
     }
 }
 

@@ -37,11 +37,12 @@ mod spec;
 mod wasm;
 mod web;
 
-pub use config::{AddressCheck, HostConfig, HttpLimits, WasmLimits};
+pub use config::{HostConfig, HttpLimits, WasmLimits};
 pub use discover::{Discovery, FailedPlugin, LoadedPlugin};
 pub use error::{ToolError, Violation};
 pub use host::ToolHost;
 pub use manifest::{Manifest, ManifestTool, PluginType};
+pub use pagi_egress::AddressCheck;
 pub use process::run_program;
 pub use spec::{Annotations, Caller, NativeTool, ToolSource, ToolSpec};
 pub use web::{Page, Web};

@@ -73,7 +73,7 @@ impl Web {
             }
             let lost = |error| ToolError::Unreachable {
                 url: url.to_string(),
-                reason: http::causes(&error),
+                reason: pagi_egress::causes(&error),
             };
             let mut response = self
                 .client_for(url.as_str())?

@@ -527,16 +527,12 @@ fn election(expected: bool) -> ElectionConfig {
 }
 
 fn host(config: &Config, data_dir: &Path) -> Result<ToolHost, CliError> {
-    let egress = config.egress.clone();
-    let check = move |address| {
-        pagi_policy::check_address(address, &egress).map_err(|refusal| refusal.to_string())
-    };
     ToolHost::new(HostConfig {
         // Only the node's user registers tools, and may read those files anyway.
         allow_any_path: true,
         egress: config.egress.clone(),
         data_dir: Some(data_dir.to_owned()),
-        address_check: Some(AddressCheck::new(check)),
+        address_check: Some(AddressCheck::of(config.egress.clone())),
         ..HostConfig::default()
     })
     .map_err(|error| cannot("the plugin host", &error, "report this as a bug"))

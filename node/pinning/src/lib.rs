@@ -1,0 +1,1 @@
+//! Storage that stays: pinning services, copies in the swarm, and Filecoin pieces.

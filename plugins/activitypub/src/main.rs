@@ -1,0 +1,3 @@
+//! The bridge to the Fediverse: twins as ActivityPub actors.
+
+fn main() {}

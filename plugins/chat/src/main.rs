@@ -1,0 +1,3 @@
+//! The bridge to Matrix: goals, results and approvals in a chat.
+
+fn main() {}

@@ -1,0 +1,3 @@
+//! The bridge to clusters under Open Cluster Management.
+
+fn main() {}
