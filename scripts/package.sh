@@ -58,6 +58,14 @@ lay_out() {
         "$tree"/share/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
     local pagi=$tree/bin/pagi
     install -m 755 "$PAGI" "$pagi"
+    # The bridges are programs of their own, which a node looks for next to itself.
+    for bridge in activitypub chat ocm; do
+        if [ -f "$PAGI-$bridge" ]; then
+            install -m 755 "$PAGI-$bridge" "$pagi-$bridge"
+        else
+            echo "package.sh: there is no $PAGI-$bridge, so these packages lack that plugin" >&2
+        fi
+    done
     install -m 644 "$root/README.md" "$root/LICENSE" "$tree/share/doc/pagi"
     "$pagi" manpages "$tree/share/man/man1" >/dev/null
     "$pagi" completions bash >"$tree/share/bash-completion/completions/pagi"
@@ -99,7 +107,7 @@ make_deb() {
         # Lintian's name for a static binary depends on whether it is position-independent.
         local tag=statically-linked-binary
         [[ $(readelf -h "$PAGI") != *DYN* ]] || tag=shared-library-lacks-prerequisites
-        printf '# Static on purpose: one binary for every Linux.\npagi: %s [usr/bin/pagi]\n' "$tag" >>"$overrides"
+        printf '# Static on purpose: one binary for every Linux.\npagi: %s [usr/bin/pagi*]\n' "$tag" >>"$overrides"
     fi
     (cd "$deb" && find usr -type f | sort | xargs md5sum >DEBIAN/md5sums)
     dpkg-deb --root-owner-group -Zxz -z3 --build "$deb" "$out/pagi_${version}_$architecture.deb" >/dev/null

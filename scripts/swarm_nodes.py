@@ -68,7 +68,7 @@ class Node:
         self.folder.mkdir()
         self.port = free_port()
         self.process = self.did = self.peer_id = self.twin_id = None
-        self.ready_s = None
+        self.ready_s = self.control = None
 
     @property
     def address(self):
@@ -77,7 +77,8 @@ class Node:
 
     def spawn(self, bootstrap=()):
         """Starts the process without waiting for it."""
-        command = [self.program, "up", "--json", "--no-mdns", "--no-control-tcp"]
+        command = [self.program, "up", "--json", "--no-mdns"]
+        command += ["--control", self.control] if self.control else ["--no-control-tcp"]
         command += ["--data-dir", str(self.folder), "--listen", f"/ip4/127.0.0.1/tcp/{self.port}"]
         for address in bootstrap:
             command += ["--bootstrap", address]

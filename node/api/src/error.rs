@@ -17,6 +17,7 @@ pub struct Violation {
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the names say what it is")]
 pub enum Thing {
+    Agent,
     Approval,
     Artifact,
     Ban,
@@ -46,6 +47,10 @@ impl Thing {
     /// Its name in a sentence, and where a user sees those that exist.
     const fn words(self) -> (&'static str, Option<&'static str>) {
         match self {
+            Self::Agent => (
+                "agent",
+                Some("`pagi agent list` shows those that were added"),
+            ),
             Self::Approval => (
                 "approval",
                 Some("`pagi approvals` shows what waits for your word"),

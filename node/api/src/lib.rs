@@ -5,6 +5,7 @@
 //! has to know another.
 
 pub mod access;
+pub mod agents;
 pub mod approvals;
 mod clock;
 pub mod content;
@@ -30,5 +31,5 @@ pub mod work;
 pub use clock::{now_ms, now_text};
 pub use error::{ApiError, Code, Problem, Thing, Violation, parse_cid};
 pub use node::{EventFilter, EventStream, LoggedEvent, Node, PublishEvent, PublishedEvent};
-pub use socket::within_reach;
+pub use socket::{SOCKET_FILE, within_reach};
 pub use sure_clock::SureClock;

@@ -254,6 +254,14 @@ pub trait Node: crate::trust::Trust + crate::daily::Daily + ToolAccess + 'static
     /// Fetches a document by CID, from here or from the swarm.
     async fn get_document(&self, cid: &str) -> Result<Value, ApiError>;
 
+    /// Its twins as A2A agents; `None` where it offers none.
+    fn a2a(&self) -> Option<&dyn crate::agents::A2aServer> {
+        None
+    }
+    /// The A2A agents of others; `None` where it can use none.
+    fn other_agents(&self) -> Option<&dyn crate::agents::OtherAgents> {
+        None
+    }
     /// Content by CID; `None` where the node keeps none.
     fn content(&self) -> Option<std::sync::Arc<dyn crate::content::Content>> {
         None

@@ -6,6 +6,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// The name of the socket in the data directory.
+pub const SOCKET_FILE: &str = "control.sock";
+
 /// A path by which the socket at `path` is bound and connected to however long that is: the address of a
 /// socket has room for some 100 bytes. It holds for as long as the folder that comes with it is open.
 ///

@@ -107,12 +107,18 @@ pub struct ToolResult {
 /// `POST /plugins`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct InstallPlugin {
-    /// The plugin's folder on the node's machine, absolute. It is copied.
+    /// The plugin's folder on the node's machine, absolute, which is copied; or one of [`BRIDGES`].
     pub path: String,
     /// What it is granted.
     #[serde(default)]
     pub powers: Powers,
+    /// The settings of a bridge. They stay in the node.
+    #[serde(default)]
+    pub settings: BTreeMap<String, String>,
 }
+
+/// The first-party plugins that are programs of their own, named `pagi-NAME`.
+pub const BRIDGES: [&str; 3] = ["activitypub", "chat", "ocm"];
 
 /// A plugin found by scanning.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -7,6 +7,7 @@
 //! line for the cause and one for the next step on stderr.
 
 mod act;
+mod agent;
 mod approvals;
 mod artifact;
 mod ask;
@@ -200,6 +201,9 @@ enum Command {
     /// MCP servers, whose tools the twins can use
     #[command(subcommand)]
     Mcp(mcp::McpCommand),
+    /// Other people's agents (A2A), which the twins can ask
+    #[command(subcommand)]
+    Agent(agent::AgentCommand),
     /// Models that goals are given to: installed ones, those of servers, and those of other nodes
     #[command(subcommand)]
     Model(model::ModelCommand),
@@ -378,6 +382,7 @@ async fn dispatch(
         Command::Act(command) => act::act(command, ctx).await,
         Command::Tool(command) => tool::tool(command, ctx).await,
         Command::Plugin(command) => plugin::plugin(command, ctx).await,
+        Command::Agent(command) => agent::agent(command, ctx).await,
         Command::Mcp(command) => mcp::mcp(command, ctx).await,
         Command::Model(command) => model::model(command, ctx).await,
         Command::Playbook(command) => playbook::playbook(command, ctx, program).await,

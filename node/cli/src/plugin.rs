@@ -2,10 +2,13 @@
 
 mod new;
 
-use std::{io::IsTerminal, path::PathBuf};
+use std::{
+    io::IsTerminal,
+    path::{Path, PathBuf},
+};
 
 use clap::Subcommand;
-use pagi_api::tools::{InstallPlugin, Plugin, Powers};
+use pagi_api::tools::{BRIDGES, InstallPlugin, Plugin, Powers};
 
 use super::{CliError, Context};
 use crate::{
@@ -13,6 +16,18 @@ use crate::{
     mcp::{absolute, variables},
     render::{self, Table},
 };
+
+/// First-party plugins that are part of the node, and how each is turned on.
+const BUILT_IN: [(&str, &str); 2] = [
+    (
+        "pinning",
+        "`pin_remote` and `list_remote_pins` are built in; `pagi ipfs remote add` turns them on",
+    ),
+    (
+        "updater",
+        "`check_update` and `apply_update` are built in; `pagi update trust DID` turns them on",
+    ),
+];
 
 /// `pagi plugin …`.
 #[derive(Debug, Subcommand)]
@@ -29,9 +44,12 @@ pub enum PluginCommand {
     },
     /// Try a plugin, copy it into the node and load it, now and at every start
     Install {
-        /// Its folder, with a manifest.toml
-        #[arg(value_name = "DIR")]
+        /// Its folder, with a manifest.toml; or activitypub, chat, ocm, pinning or updater
+        #[arg(value_name = "DIR|NAME")]
         folder: PathBuf,
+        /// NAME=VALUE or NAME=@FILE, a setting of a first-party plugin
+        #[arg(long)]
+        set: Vec<String>,
         /// A folder it may read
         #[arg(long)]
         read: Vec<PathBuf>,
@@ -62,13 +80,13 @@ pub enum PluginCommand {
 pub async fn plugin(command: PluginCommand, ctx: &Context) -> anyhow::Result<()> {
     match command {
         PluginCommand::New { name, language } => new::run(&name, &language, ctx),
-        PluginCommand::Install { folder, .. } if folder.as_os_str() == "updater" && !folder.exists() => ctx.show(&serde_json::json!({"name": "updater", "built_in": true}), || "`check_update` and `apply_update` are built in; `pagi update trust DID` turns them on".to_owned()),
-PluginCommand::List => {
+        PluginCommand::List => {
             let plugins: Vec<Plugin> = ctx.client()?.get("/plugins").await?;
             ctx.show(&plugins, || list(ctx, &plugins))
         }
         PluginCommand::Install {
             folder,
+            set,
             read,
             write,
             host,
@@ -76,60 +94,38 @@ PluginCommand::List => {
             clock,
             network,
         } => {
-            let powers = Powers {
-                read: absolute(&read)?,
-                write: absolute(&write)?,
-                hosts: host,
-                secrets: variables(&secret)?,
-                clock,
-                network,
-            };
-            let path = std::fs::canonicalize(&folder).map_err(|error| {
-                CliError::new(
-                    format!("cannot use {}: {error}", folder.display()),
-                    "name the plugin's folder, the one with its manifest.toml",
-                )
-            })?;
-            let Some(path) = path.to_str().map(str::to_owned) else {
-                let cause = format!("the path {} is not text", path.display());
-                return Err(CliError::usage(cause, "rename the folder").into());
+            let name = folder.to_str().unwrap_or_default();
+            if let Some((_, how)) = BUILT_IN.iter().find(|(own, _)| *own == name) {
+                let shown = serde_json::json!({"name": name, "built_in": true});
+                return ctx.show(&shown, || (*how).to_owned());
+            }
+            let mut settings = variables(&set)?;
+            for value in settings.values_mut() {
+                *value = value_or_file(std::mem::take(value))?;
+            }
+            let is_bridge = BRIDGES.contains(&name);
+            let request = InstallPlugin {
+                path: if is_bridge {
+                    name.to_owned()
+                } else {
+                    real_path(&folder)?
+                },
+                settings,
+                powers: Powers {
+                    read: absolute(&read)?,
+                    write: absolute(&write)?,
+                    hosts: host,
+                    secrets: variables(&secret)?,
+                    clock,
+                    network,
+                },
             };
             let client = ctx.client()?;
             if !ctx.json && std::io::stderr().is_terminal() {
-                ctx.note("installing; compiling WebAssembly may take a while");
+                ctx.note("installing; this may take a while");
             }
-            let plugin: Plugin = client
-                .post("/plugins", &InstallPlugin { path, powers })
-                .await?;
-            ctx.show(&plugin, || {
-                let tools: Vec<String> = plugin
-                    .tools
-                    .iter()
-                    .map(|tool| render::clean_line(tool))
-                    .collect();
-                let needs = plugin
-                    .needs
-                    .iter()
-                    .map(|need| format!("\n  it asks for: {}", render::clean_line(need)));
-                let powers: String = needs
-                    .chain(
-                        plugin
-                            .powers
-                            .iter()
-                            .map(|power| format!("\n  granted: it {power}")),
-                    )
-                    .collect();
-                let allow = tools.first().map_or("NAME", String::as_str);
-                format!(
-                    "installed {} {} with {}{powers}\n{}",
-                    render::clean_line(&plugin.name),
-                    render::clean_line(&plugin.version),
-                    tools.join(", "),
-                    render::dim(&format!(
-                        "a twin may call it once you say so: pagi tool allow {allow}"
-                    ))
-                )
-            })
+            let plugin: Plugin = client.post("/plugins", &request).await?;
+            ctx.show(&plugin, || installed(&plugin, is_bridge))
         }
         PluginCommand::Remove { name } => {
             let path = format!("/plugins/{}", encode(&name));
@@ -139,6 +135,63 @@ PluginCommand::List => {
             })
         }
     }
+}
+
+/// `value`, or the text of the file that `@FILE` names: a secret in a command would stay in the shell's history.
+/// A Matrix id begins with `@` too, and has a `:` but no `/`.
+pub(crate) fn value_or_file(value: String) -> Result<String, CliError> {
+    let file = value.strip_prefix('@');
+    let Some(file) = file.filter(|file| file.contains('/') || !file.contains(':')) else {
+        return Ok(value);
+    };
+    let text = std::fs::read_to_string(file).map_err(|error| {
+        CliError::usage(
+            format!("cannot read {file}: {error}"),
+            "after `@`, name a file that holds the value",
+        )
+    })?;
+    Ok(text.trim().to_owned())
+}
+
+fn real_path(folder: &Path) -> Result<String, CliError> {
+    let path = std::fs::canonicalize(folder).map_err(|error| {
+        CliError::new(
+            format!("cannot use {}: {error}", folder.display()),
+            "name the plugin's folder, the one with its manifest.toml; `pagi plugin install --help` has the names of ours",
+        )
+    })?;
+    let cause = || format!("the path {} is not text", path.display());
+    let text = path.to_str().map(str::to_owned);
+    text.ok_or_else(|| CliError::usage(cause(), "rename the folder"))
+}
+
+fn installed(plugin: &Plugin, is_bridge: bool) -> String {
+    let mut first = format!("installed {} {}", plugin.name, plugin.version);
+    if !plugin.tools.is_empty() {
+        first = format!("{first} with {}", plugin.tools.join(", "));
+    }
+    let needs = plugin
+        .needs
+        .iter()
+        .map(|need| format!("  it asks for: {need}"));
+    let powers = plugin
+        .powers
+        .iter()
+        .map(|power| format!("  granted: it {power}"));
+    let lines = std::iter::once(first).chain(needs).chain(powers);
+    let lines: Vec<String> = lines
+        .map(|line| render::clean_text(&line.replace('\n', " ")))
+        .collect();
+    let next = match plugin.tools.first() {
+        _ if is_bridge => {
+            "it runs whenever the node does; `pagi plugin list` shows how it is".to_owned()
+        }
+        tool => format!(
+            "a twin may call it once you say so: pagi tool allow {}",
+            render::clean_line(tool.map_or("NAME", String::as_str))
+        ),
+    };
+    format!("{}\n{}", lines.join("\n"), render::dim(&next))
 }
 
 fn list(ctx: &Context, plugins: &[Plugin]) -> String {

@@ -107,19 +107,24 @@ impl FromRequest<Api> for JsonText {
 /// The body, checked to be called JSON unless it is empty.
 async fn json_body(request: Request, api: &Api) -> Result<Bytes, Failure> {
     let (parts, body) = request.into_parts();
-    let reading = read(&parts.headers, body, api.max_body_bytes);
-    let bytes = tokio::time::timeout(api.limits.body, reading)
+    let bytes = bytes(&parts.headers, body, api).await?;
+    if !bytes.is_empty() {
+        check_content_type(&parts.headers)?;
+    }
+    Ok(bytes)
+}
+
+/// A body, within the limits of size and time.
+pub(crate) async fn bytes(headers: &HeaderMap, body: Body, api: &Api) -> Result<Bytes, Failure> {
+    let reading = read(headers, body, api.max_body_bytes);
+    tokio::time::timeout(api.limits.body, reading)
         .await
         .map_err(|_| {
             Failure::request_timeout(format!(
                 "the body did not arrive within {} s",
                 api.limits.body.as_secs()
             ))
-        })??;
-    if !bytes.is_empty() {
-        check_content_type(&parts.headers)?;
-    }
-    Ok(bytes)
+        })?
 }
 
 async fn read(headers: &HeaderMap, body: Body, limit: usize) -> Result<Bytes, Failure> {

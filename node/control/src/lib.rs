@@ -15,6 +15,7 @@
 //! TCP wants a token. The unix socket does not: its file mode and the directory it lives in are
 //! what keeps others out. Phones have a TLS listener of their own (`phone`), which takes only their tokens.
 
+mod a2a;
 mod config;
 mod extract;
 mod failure;

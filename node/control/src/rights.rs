@@ -116,6 +116,10 @@ impl Needs {
         rights: &[Right::Admin],
         scope: Scope::Node,
     };
+    pub(crate) const ASK: Self = Self {
+        rights: ASK,
+        scope: Scope::Handler,
+    };
 }
 
 /// How a route treats a token for one twin.

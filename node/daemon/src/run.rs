@@ -220,7 +220,11 @@ async fn welcome(
         control: control
             .tcp_addr()
             .map(|address| format!("http://{address}")),
-        socket: ctx.data_dir.join("control.sock").display().to_string(),
+        socket: ctx
+            .data_dir
+            .join(pagi_api::SOCKET_FILE)
+            .display()
+            .to_string(),
         ready_ms: u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX),
         twin_id,
     };
@@ -256,7 +260,7 @@ async fn serve(data_dir: &Path, config: &Config, running: &Running) -> Result<Co
     })?;
     let mut control = ControlConfig::new(token);
     control.access_file = Some(data_dir.join("access.json"));
-    control.unix_socket = Some(data_dir.join("control.sock"));
+    control.unix_socket = Some(data_dir.join(pagi_api::SOCKET_FILE));
     // A proxy may hand on the name that others reach the node by.
     let domain = config.node.domain.split(':').next().unwrap_or_default();
     if !domain.is_empty() {

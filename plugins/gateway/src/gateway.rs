@@ -8,8 +8,8 @@ use std::{
 };
 
 use pagi_api::{
-    ApiError, Thing, Violation, now_text,
-    tools::{AllowTool, Plugin, RegisterTool, Tool, ToolDefinition},
+    ApiError, Thing, now_text,
+    tools::{AllowTool, Plugin, RegisterTool, Tool},
 };
 use pagi_builtin_tools::{FetchUrl, Folders, ListProcesses};
 use pagi_plugin_host::{Annotations, Caller, ToolError, ToolHost, ToolSource, ToolSpec};
@@ -18,7 +18,11 @@ use pagi_store::{AuditRecord, Batch, Store, StoreError, ToolRecord};
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, RwLock};
 
-use super::plugins::shown;
+use crate::{
+    bridges::Bridges,
+    plugins::shown,
+    views::{unusable, view},
+};
 
 /// Other names for tools.
 const ALIASES: [(&str, &str); 3] = [
@@ -49,6 +53,7 @@ pub struct Gateway {
     store: Store,
     pub(super) data_dir: PathBuf,
     pub(super) folders: Folders,
+    pub(super) bridges: Bridges,
     grant_all_plugins: bool,
     scan: Option<PathBuf>,
     /// Where installed plugins are.
@@ -91,6 +96,7 @@ impl Gateway {
             }
         }
         Ok(Self {
+            bridges: Bridges::open(host.clone(), store.clone(), config.data_dir.clone())?,
             host,
             store,
             folders,
@@ -176,7 +182,13 @@ impl Gateway {
 
     /// Plugins found.
     pub async fn plugins(&self) -> Vec<Plugin> {
-        self.found.read().await.clone()
+        let found = self.found.read().await.clone();
+        [found, self.bridges.list().await].concat()
+    }
+
+    /// Ends the programs of bridges, as the node stops.
+    pub async fn end(&self) {
+        self.bridges.end().await;
     }
 
     /// What was said of each tool for a twin; of none for the node's user.
@@ -292,7 +304,12 @@ impl Gateway {
                     "`{name}` is a tool of the MCP server `{server}`: `pagi mcp remove {server}` takes both away"
                 )));
             }
-            ToolSource::Plugin { name: plugin, .. } => {
+            ToolSource::Agent { name: agent } => {
+                return Err(ApiError::FixedTool(format!(
+                    "`{name}` asks the agent `{agent}`: `pagi agent remove {agent}` takes both away"
+                )));
+            }
+            ToolSource::Plugin { name: plugin, .. } | ToolSource::Bridge { name: plugin } => {
                 return Err(ApiError::FixedTool(format!(
                     "`{name}` is a tool of the plugin `{plugin}`: `pagi plugin remove {plugin}` takes \
                      both away"
@@ -522,66 +539,6 @@ pub fn real_name(name: &str) -> &str {
 
 fn clip(text: &str) -> String {
     text.chars().take(64).collect()
-}
-
-fn view(spec: ToolSpec, allowed: Option<bool>) -> Tool {
-    Tool {
-        source: match spec.source {
-            ToolSource::Skill => "skill".to_owned(),
-            ToolSource::Native => "native".to_owned(),
-            ToolSource::Registered => "registered".to_owned(),
-            ToolSource::Plugin { name, version } => format!("plugin:{name}@{version}"),
-            ToolSource::Server { name } => format!("mcp:{name}"),
-        },
-        definition: ToolDefinition {
-            name: spec.name,
-            description: spec.description,
-            plugin_url: spec.plugin_url,
-            endpoint: spec.endpoint,
-            parameters: spec.parameters,
-            read_only: spec.annotations.read_only,
-            idempotent: spec.annotations.idempotent,
-        },
-        twin_id: spec.owner_twin,
-        allowed,
-        unreachable: None,
-    }
-}
-
-/// Why a tool cannot be registered. No other service is to blame for a module that is none.
-fn unusable(error: ToolError) -> ApiError {
-    match api_error(error) {
-        ApiError::Upstream(reason) => ApiError::invalid(reason),
-        other => other,
-    }
-}
-
-/// A tool's failure as the API reports it.
-pub fn api_error(error: ToolError) -> ApiError {
-    match error {
-        ToolError::Unknown { name } => ApiError::NotFound {
-            what: Thing::Tool,
-            id: name,
-        },
-        ToolError::InvalidParameters { ref violations, .. } => ApiError::Invalid {
-            detail: error.to_string(),
-            violations: violations
-                .iter()
-                .map(|violation| Violation {
-                    path: violation.path.clone(),
-                    message: violation.message.clone(),
-                })
-                .collect(),
-        },
-        ToolError::InvalidSpec { .. } | ToolError::InvalidManifest { .. } => {
-            ApiError::invalid(error.to_string())
-        }
-        ToolError::Denied { reason } => ApiError::Forbidden(reason),
-        // The tool ran and says in its own words why it cannot do this.
-        ToolError::Failed { message } => ApiError::invalid(message),
-        ToolError::Timeout { .. } => ApiError::Timeout(error.to_string()),
-        other => ApiError::Upstream(other.to_string()),
-    }
 }
 
 #[cfg(test)]

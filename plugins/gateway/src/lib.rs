@@ -1,13 +1,18 @@
 //! The tools of a node as its user set them up, kept through restarts: registered tools and grants, installed
-//! plugins, open folders, skills ([`Gateway`]) and MCP servers ([`McpServers`]).
+//! plugins and bridges, open folders, skills ([`Gateway`]), MCP servers ([`McpServers`]) and A2A agents ([`Agents`]).
 
+mod agents;
+mod bridges;
 mod effect;
 mod folders;
 mod gateway;
 mod mcp_servers;
 mod plugins;
 mod skills;
+mod views;
 
-pub use gateway::{Gateway, GatewayConfig, Sight, api_error, real_name};
+pub use agents::Agents;
+pub use gateway::{Gateway, GatewayConfig, Sight, real_name};
 pub use mcp_servers::{McpServers, ServerNeeds};
 pub use skills::RUN_SCRIPT;
+pub use views::api_error;

@@ -62,7 +62,7 @@ pub struct McpServers {
     host: ToolHost,
     store: Store,
     data_dir: PathBuf,
-    needs: Box<dyn ServerNeeds>,
+    needs: Arc<dyn ServerNeeds>,
     servers: Mutex<BTreeMap<String, Added>>,
 }
 
@@ -113,7 +113,7 @@ fn check(AddMcpServer { name, launch }: &AddMcpServer) -> Result<(), ApiError> {
 
 impl McpServers {
     /// Takes in the servers that were added before. None is started yet.
-    pub async fn open(gateway: &Gateway, needs: Box<dyn ServerNeeds>) -> Arc<Self> {
+    pub async fn open(gateway: &Gateway, needs: Arc<dyn ServerNeeds>) -> Arc<Self> {
         let all = Arc::new(Self {
             host: gateway.host().clone(),
             store: gateway.store().clone(),

@@ -13,13 +13,13 @@ use std::{
 
 use pagi_api::{
     ApiError, Thing, now_text,
-    tools::{InstallPlugin, Plugin, Powers},
+    tools::{BRIDGES, InstallPlugin, Plugin, Powers},
 };
 use pagi_plugin_host::{Discovery, HostConfig, ToolError, ToolHost};
 use pagi_store::{AuditRecord, Batch, Store};
 use serde_json::json;
 
-use super::gateway::{Gateway, api_error};
+use crate::{Gateway, api_error};
 
 /// The documents that hold what plugins were granted, by their names.
 const POWERS: &str = "plugin_powers/";
@@ -134,6 +134,18 @@ impl Gateway {
     /// [`ApiError::Conflict`] where its name or that of one of its tools is taken,
     /// [`ApiError::Forbidden`] for a kind of plugin that is granted nothing. Nothing has changed then.
     pub async fn install(&self, request: InstallPlugin) -> Result<Plugin, ApiError> {
+        match (
+            BRIDGES.contains(&request.path.as_str()),
+            request.powers == Powers::default(),
+        ) {
+            (true, true) => return self.bridges.install(&request.path, request.settings).await,
+            (false, _) if request.settings.is_empty() => {}
+            _ => {
+                return Err(ApiError::invalid(
+                    "a first-party plugin takes settings (--set) and no powers; a plugin from a folder the reverse",
+                ));
+            }
+        }
         self.check_powers(&request.powers)?;
         let source = PathBuf::from(request.path);
         if !source.is_absolute() {
@@ -230,6 +242,9 @@ impl Gateway {
     /// # Errors
     /// [`ApiError::NotFound`], [`ApiError::Conflict`] for a plugin that was not installed.
     pub async fn remove(&self, name: &str) -> Result<Plugin, ApiError> {
+        if let Some(bridge) = self.bridges.remove(name).await? {
+            return Ok(bridge);
+        }
         let mut found = self.found().write().await;
         let mut named = found.iter().filter(|plugin| plugin.name == name);
         let Some(plugin) = named.clone().find(|plugin| plugin.installed).cloned() else {

@@ -102,6 +102,12 @@ pub enum ToolError {
         /// The rule.
         reason: String,
     },
+    /// Somebody else changed what the tool was to change.
+    #[error("{reason}")]
+    Conflict {
+        /// What the tool says.
+        reason: String,
+    },
     /// `manifest.toml` is unusable.
     #[error("the manifest is invalid: {reason}")]
     InvalidManifest {
@@ -142,6 +148,7 @@ impl ToolError {
             Self::ResponseTooLarge { .. } => "response_too_large",
             Self::NotJson { .. } => "not_json",
             Self::Denied { .. } => "denied",
+            Self::Conflict { .. } => "conflict",
             Self::InvalidManifest { .. } => "invalid_manifest",
             Self::Io { .. } => "io",
             Self::Failed { .. } => "failed",

@@ -478,7 +478,10 @@ fn room_for(tools: &Tools, spec: &ToolSpec, max: usize) -> Result<(), ToolError>
 fn taken(held: &ToolSpec) -> ToolError {
     let by = match &held.source {
         ToolSource::Native => "a tool of this node".to_owned(),
-        ToolSource::Plugin { name, .. } => format!("the plugin `{name}`"),
+        ToolSource::Plugin { name, .. } | ToolSource::Bridge { name } => {
+            format!("the plugin `{name}`")
+        }
+        ToolSource::Agent { name } => format!("the agent `{name}`"),
         ToolSource::Server { name } => format!("the server `{name}`"),
         ToolSource::Skill => "a skill".to_owned(),
         ToolSource::Registered => "another owner's tool".to_owned(),

@@ -44,5 +44,5 @@ pub use host::ToolHost;
 pub use manifest::{Manifest, ManifestTool, PluginType};
 pub use pagi_egress::AddressCheck;
 pub use process::run_program;
-pub use spec::{Annotations, Caller, NativeTool, ToolSource, ToolSpec};
+pub use spec::{Annotations, Caller, Example, NativeTool, ToolSource, ToolSpec};
 pub use web::{Page, Web};

@@ -150,6 +150,16 @@ pub enum ToolSource {
         /// Its version, as the manifest writes it.
         version: String,
     },
+    /// Of a first-party plugin that is a program of its own.
+    Bridge {
+        /// Name of the plugin.
+        name: String,
+    },
+    /// Somebody else's A2A agent.
+    Agent {
+        /// Name of the agent.
+        name: String,
+    },
     /// An Agent Skill.
     Skill,
     /// Of a server that runs beside the node, such as an MCP server.

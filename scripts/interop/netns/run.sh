@@ -8,6 +8,7 @@
 # The first three run the network room alone, by its example program; the others run `pagi`. Default:
 # all. Each ends with one line; those of `pagi` must end in one swarm: every node knows the same twins
 # and has the same playbook head and Master Orchestrator. The last two must end in one whole answer.
+# `agents` is started by scripts/interop/a2a/run.sh, which installs its client.
 # Needs root, iproute2, jq and python3, and nftables where there are routers; says SKIP (of all) or
 # `skip` (of a scenario) and succeeds where something is missing.
 # PAGI and REACH name the binaries when they are not to be built.
@@ -53,7 +54,7 @@ ip link set lo up
 failed=0
 for name in "$@"; do
   case $name in
-    relay | punch | lans | lans_relayed | upnp | lending | lending_relayed)
+    relay | punch | lans | lans_relayed | upnp | lending | lending_relayed | agents)
       if ! command -v nft >/dev/null; then
         echo "skip $name: its routers need nft (Debian: nftables)"
         continue

@@ -290,3 +290,34 @@ scenario_lending() {
 scenario_lending_relayed() {
   NAT_KIND=fully-random lending ip link set desk-eth0 down
 }
+
+# An A2A agent talks to the node in its own home; the twin is in another home, and its machine is off the second time.
+scenario_agents() {
+  bridge wan0
+  host relay wan0 203.0.113.10/24
+  pagi_node relay relay /ip4/203.0.113.10/tcp/4011 --no-mdns --relay-server
+  local boot name number=0 token twin started
+  boot=$(address_of relay)
+  for name in home far; do
+    number=$((number + 1))
+    bridge "lan$number"
+    NAT_KIND=fully-random router "nat$number" wan0 "203.0.113.$number/24" "lan$number" "192.168.$number.1/24"
+    host "$name" "lan$number" "192.168.$number.11/24" "192.168.$number.1"
+    CONTROL=127.0.0.1:8006 pagi_node "$name" "$name" /ip4/0.0.0.0/tcp/4011 --no-mdns --bootstrap "$boot"
+    twin "$name" >/dev/null
+  done
+  pagi far msg allow "$(pagi home twin list | jq -r '.[0].did')" >/dev/null
+  token=$(pagi home token create agent --rights ask | jq -r .token)
+  knows_far() { pagi home status | jq -e 'any(.swarm.twins[]; .name == "of-far")'; }
+  until_ok 90 "the far twin is known" knows_far
+  agent() { ip netns exec home "$A2A_PYTHON" "$here/../a2a/behind_router.py" http://127.0.0.1:8006/a2a/of-far "$token" "$1" >"$work/$2.out"; }
+  agent "What is 12 * (3 + 4)?" awake &
+  until_ok 90 "the twin has answered" grep -q '^answer: .*84' "$work/awake.out"
+  kill "${pids[-1]}" && wait "${pids[-1]}"
+  agent "What is 6 * 7?" asleep &
+  until_ok 90 "the task is kept" grep -q '^TASK_STATE_SUBMITTED .' "$work/asleep.out"
+  started=$SECONDS
+  pagi_node far far /ip4/0.0.0.0/tcp/4011 --no-mdns --bootstrap "$boot"
+  until_ok 110 "the twin has woken and answered" grep -q '^answer: .*42' "$work/asleep.out"
+  echo "answered through two routers; the kept task $((SECONDS - started)) s after its node was started" >"$summary"
+}

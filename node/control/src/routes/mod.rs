@@ -3,6 +3,7 @@
 //! Each submodule holds some handlers and, beside them, their rows of the table.
 
 mod access;
+mod agents;
 mod approvals;
 mod content;
 mod daily;
@@ -65,7 +66,7 @@ pub(crate) struct Api {
 
 impl Api {
     /// An event stream that ends when the server closes.
-    fn stream<S>(&self, events: S) -> Response
+    pub(crate) fn stream<S>(&self, events: S) -> Response
     where
         S: Stream<Item = sse::Event> + Send + 'static,
     {
@@ -109,6 +110,7 @@ pub(crate) fn table() -> Vec<Route> {
         approvals::routes(),
         tools::routes(),
         mcp::routes(),
+        agents::routes(),
         messages::routes(),
         membership::routes(),
         trust::routes(),
@@ -162,12 +164,21 @@ pub(crate) fn build(api: Api, mut outer_guard: Guard) -> Router {
             router = router.route(route.path, route.handler);
         }
     }
+    // A client may wait for its task for days, so these too are outside the time limit.
+    let mut a2a = Router::new();
+    for path in crate::a2a::PATHS {
+        a2a = a2a.route(
+            path,
+            axum::routing::any(crate::a2a::serve).layer(only(Needs::ASK)),
+        );
+    }
     router
         .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
         .layer(from_fn_with_state(api.clone(), run_to_the_end))
         // Outside that layer, because a closed connection is how an MCP client cancels.
         .route("/mcp", crate::mcp::route(&api).layer(only(Needs::ADMIN)))
+        .merge(a2a)
         .layer(from_fn_with_state(outer_guard.with_open_paths(open), guard))
         .layer(from_fn(shield))
         .with_state(api)
@@ -226,6 +237,7 @@ mod tests {
         assert_eq!(
             paths,
             BTreeSet::from([
+                "/.well-known/agent-card.json",
                 "/.well-known/did.json",
                 "/healthz",
                 "/metrics",

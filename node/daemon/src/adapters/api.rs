@@ -51,6 +51,9 @@ pub struct PagiNode {
     pub(super) copies: Arc<pagi_membership::Copies>,
     pub(super) gateway: Arc<Gateway>,
     pub(super) mcp_servers: Arc<pagi_gateway::McpServers>,
+    pub(super) agents: pagi_gateway::Agents,
+    /// Set as the node starts: it needs the node.
+    pub(super) a2a: std::sync::OnceLock<Arc<pagi_a2a::Server>>,
     pub(super) scheduler: Arc<pagi_schedule::Scheduler>,
     pub(super) activity: Arc<super::activity::Activity>,
     pub(super) config_file: std::path::PathBuf,
@@ -69,6 +72,14 @@ pub struct PagiNode {
 impl Node for PagiNode {
     async fn info(&self) -> Result<NodeInfo, ApiError> {
         self.glance().await
+    }
+
+    fn a2a(&self) -> Option<&dyn pagi_api::agents::A2aServer> {
+        Some(&**self.a2a.get()?)
+    }
+
+    fn other_agents(&self) -> Option<&dyn pagi_api::agents::OtherAgents> {
+        Some(&self.agents)
     }
 
     async fn did_document(&self) -> Result<Value, ApiError> {

@@ -5,6 +5,7 @@
 //! acknowledged that cannot be stored any more.
 
 mod activity;
+mod agents;
 mod announcements;
 mod api;
 mod blocks;
@@ -85,7 +86,8 @@ impl Running {
         if let Err(error) = self.work.await {
             tracing::error!(%error, "the work of the swarm did not end well");
         }
-        self.node.mcp_servers.end().await;
+        self.node.a2a.get().inspect(|a2a| a2a.stop());
+        tokio::join!(self.node.mcp_servers.end(), self.node.gateway.end());
         self.heard.keep_all().await;
         self.hive.shutdown().await;
         reach::remember_peers(&self.store, &self.swarm).await;

@@ -94,8 +94,10 @@ impl Running {
                 .map_err(|error| cannot("the schedules", &error, RESTORE))?;
         let plugins_seen = gateway.sight().await;
         gateway.discover().await;
-        let mcp_servers =
-            McpServers::open(&gateway, Box::new(ForServers(mind.clone(), files))).await;
+        let needs = Arc::new(ForServers(mind.clone(), files));
+        let mcp_servers = McpServers::open(&gateway, needs.clone()).await;
+        let agents = pagi_gateway::Agents::open(&gateway, needs)
+            .map_err(|error| cannot("the added agents", &error, RESTORE))?;
         warn_of_settings(config, &gateway);
 
         let heard = last_seen::Heard::open(hive.clone(), base.store.clone(), &base.place.network);
@@ -144,6 +146,8 @@ impl Running {
             models,
             copies,
             mcp_servers,
+            agents,
+            a2a: Default::default(),
             scheduler,
             activity: Arc::default(),
             config_file: data_dir.join("config.toml"),
@@ -160,6 +164,9 @@ impl Running {
         node.announce_twins()
             .await
             .map_err(|error| cannot("the twins", &error, "report this as a bug"))?;
+        let a2a = super::agents::open(&node)
+            .map_err(|error| cannot("the tasks of agents", &error, RESTORE))?;
+        node.a2a.get_or_init(|| a2a);
         pumps.extend(node.upkeep(plugins_seen));
         Ok(Self {
             schedules: tokio::spawn(node.scheduler.clone().drive()),

@@ -24,6 +24,7 @@ mod updates;
 mod wait;
 
 mod access;
+mod agents;
 mod approvals;
 mod bystander;
 mod catchup;

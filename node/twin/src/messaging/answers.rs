@@ -172,6 +172,12 @@ impl Mind {
         Ok(())
     }
 
+    /// Whether a tool may be called for another twin's research question.
+    #[must_use]
+    pub fn serves_research(tool: &str, is_read_only: bool) -> bool {
+        is_read_only && !PRIVATE_TOOLS.contains(&tool)
+    }
+
     pub(super) fn start_research(&self, question: InboxMessage) {
         let mind = self.clone();
         tokio::spawn(async move {
@@ -202,8 +208,7 @@ impl Mind {
             Duration::from_secs(left).min(RESEARCH_TIME)
         });
         let tools = self.catalog(&twin.twin_id).await.into_iter();
-        let tools =
-            tools.filter(|tool| tool.read_only && !PRIVATE_TOOLS.contains(&tool.name.as_str()));
+        let tools = tools.filter(|tool| Self::serves_research(&tool.name, tool.read_only));
         let guest = Guest {
             node: to.clone(),
             tools: tools.map(|tool| tool.name).collect(),

@@ -2,10 +2,15 @@
 
 use std::time::Duration;
 
-use pagi_api::messages::ReceivedMessage;
+use pagi_api::{
+    goal::GoalStatus,
+    messages::{ReceivedMessage, SendMessage, SentMessage},
+    now_ms,
+};
 use pagi_didcomm::protocols::research;
 use pagi_messages::EventType;
 use pagi_store::EventFilter;
+use serde_json::json;
 
 use super::view;
 use crate::{error::TwinError, mind::Mind};
@@ -16,6 +21,61 @@ pub const MAX_WAIT_S: u64 = 600;
 const NEWEST: usize = 200;
 
 impl Mind {
+    /// Sends a research question that is void after `life`.
+    ///
+    /// # Errors
+    /// Those of [`Mind::send_message`].
+    pub async fn ask_research(
+        &self,
+        twin_id: &str,
+        to_did: &str,
+        question: &str,
+        life: Duration,
+    ) -> Result<SentMessage, TwinError> {
+        let request = SendMessage {
+            to_did: to_did.to_owned(),
+            msg_type: Some(format!("{}/1.0/propose", research::PROTOCOL)),
+            body: json!({"question": question, "deadline": now_ms() / 1000 + life.as_secs()}),
+            ..SendMessage::default()
+        };
+        self.send_message(twin_id, request).await
+    }
+
+    /// Waits for the answer to a research question, also one from before a restart, and marks it as read.
+    /// `None` when none came in time.
+    ///
+    /// # Errors
+    /// [`TwinError::Store`].
+    pub async fn await_research(
+        &self,
+        twin_id: &str,
+        sent: &SentMessage,
+        wait: Duration,
+    ) -> Result<Option<(GoalStatus, String)>, TwinError> {
+        let asked = (sent.id.as_str(), sent.thid.as_str());
+        let Some(reply) = self
+            .reply(twin_id, &sent.to, asked, sent.after, wait)
+            .await?
+        else {
+            return Ok(None);
+        };
+        self.mark_read(twin_id, vec![reply.seq]).await?;
+        let said = |field: &str| reply.body[field].as_str();
+        Ok(Some(match said("summary") {
+            Some(summary) => (GoalStatus::Completed, summary.to_owned()),
+            None => {
+                let why = said("reason")
+                    .or(said("comment"))
+                    .unwrap_or("it gave no reason");
+                let text = format!(
+                    "The twin declined: {why}\nIf it takes no questions from here, its user can run `pagi msg allow {}`.",
+                    sent.from
+                );
+                (GoalStatus::Failed, text)
+            }
+        }))
+    }
+
     /// Waits for the first message from `from` that answers the message `id` in its thread, among those
     /// that come after place `after` of the event log. `None` when none came in time.
     pub(super) async fn reply(

@@ -199,7 +199,7 @@ impl PagiNode {
     }
 
     /// Every twin that was heard and is not put out of the swarm, those that are away last.
-    pub(super) async fn everybody(&self) -> Result<Vec<KnownTwin>, ApiError> {
+    pub(in crate::adapters) async fn everybody(&self) -> Result<Vec<KnownTwin>, ApiError> {
         let mut twins = self.present().await?;
         let mut away: Vec<KnownTwin> = self
             .heard

@@ -1,0 +1,106 @@
+//! What the server needs of the other rooms.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use pagi_api::{
+    ApiError,
+    goal::{GoalRequest, GoalStatus, Interaction, ProgressSink},
+    messages::SentMessage,
+};
+use serde::{Deserialize, Serialize};
+
+/// A twin, of this node or of another one in the swarm.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Agent {
+    /// Its id.
+    pub twin_id: String,
+    /// Its DID.
+    pub did: String,
+    /// What its user calls it.
+    pub name: Option<String>,
+    /// What it is for.
+    pub role: Option<String>,
+    /// Where it lives.
+    pub place: Place,
+}
+
+/// Where a twin lives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Place {
+    /// On this node.
+    Here,
+    /// On another node, which may be off.
+    Swarm,
+}
+
+/// A tool or a lesson.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Skill {
+    /// Unique among the twin's skills.
+    pub id: String,
+    /// What it does.
+    pub description: String,
+    /// `tool` or `lesson`.
+    pub tag: &'static str,
+    /// Requests that it serves.
+    pub examples: Vec<String>,
+    /// Every node has it, so it tells a stranger nothing about the user.
+    pub is_common: bool,
+}
+
+/// The node around the server.
+#[async_trait]
+pub trait Host: Send + Sync + 'static {
+    /// All twins known. The first one answers at `/a2a`, if it is of this node.
+    async fn agents(&self) -> Result<Vec<Agent>, ApiError>;
+    /// What a twin can do.
+    async fn skills(&self, agent: &Agent) -> Result<Vec<Skill>, ApiError>;
+    /// Whether goals go to a model that can use earlier turns of a conversation.
+    fn has_model(&self) -> bool;
+    /// Runs a goal. Dropping the future ends it.
+    async fn run(
+        &self,
+        twin_id: &str,
+        goal: GoalRequest,
+        progress: ProgressSink,
+    ) -> Result<Interaction, ApiError>;
+    /// Waits until the user has answered these approvals, and says what came of the calls.
+    async fn await_approvals(&self, ids: &[u64]) -> Result<(GoalStatus, String), ApiError>;
+    /// Takes back the approvals that still wait.
+    async fn withdraw(&self, ids: &[u64]);
+    /// Sends a question to a twin of another node; it is kept and tried again while that node is off.
+    async fn send(
+        &self,
+        from_twin: &str,
+        to_did: &str,
+        question: &str,
+        life: Duration,
+    ) -> Result<SentMessage, ApiError>;
+    /// Waits for the answer to it; `None` if none came in time.
+    async fn await_answer(
+        &self,
+        from_twin: &str,
+        sent: &SentMessage,
+        wait: Duration,
+    ) -> Result<Option<(GoalStatus, String)>, ApiError>;
+}
+
+impl Skill {
+    /// The lesson that goals about `terms` are reached with these tools.
+    #[must_use]
+    pub fn lesson(id: &str, terms: &[String], tools: Vec<&str>) -> Self {
+        Self {
+            id: format!("lesson-{id}"),
+            description: format!(
+                "Has learned to reach goals about {} with {}",
+                terms.join(", "),
+                tools.join(", then ")
+            ),
+            tag: "lesson",
+            examples: Vec::new(),
+            is_common: false,
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! The work on one task, from the stage it is in to its end.
+
+use std::time::{Duration, SystemTime};
+
+use a2a::{A2AError, Artifact, Role, TaskState};
+use pagi_api::{
+    ApiError,
+    approvals::Origin,
+    goal::{Attachment, GoalRequest, GoalStatus, Progress, StepKind},
+    now_ms,
+    schedules::Budget,
+};
+use tokio::sync::mpsc;
+
+use crate::{
+    Place, Server, parts,
+    record::{Record, Stage},
+    tasks::{Watched, internal},
+};
+
+/// How long a task waits for a node that is off.
+const REMOTE_LIFE: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Earlier tasks of the same context that a model is shown.
+const EARLIER_TASKS: usize = 8;
+const PROGRESS_QUEUE: usize = 256;
+const INTERRUPTED: &str =
+    "The node stopped during this task. It was not begun again, since it may have acted.";
+
+impl Server {
+    /// Works on a task until it ends, also by a cancellation.
+    pub(crate) async fn work(&self, id: &str) -> Result<(), A2AError> {
+        loop {
+            let Watched {
+                record,
+                mut events,
+                ended,
+            } = self.tasks.watch(id).await?;
+            let step = async {
+                match &record.stage {
+                    Stage::Ended => Ok(()),
+                    Stage::NeedsGoal => {
+                        let _ = events.recv().await;
+                        Ok(())
+                    }
+                    Stage::Ready if record.agent.place == Place::Here => {
+                        self.run_here(&record).await
+                    }
+                    Stage::Ready => self.send_away(&record).await,
+                    Stage::Running => self.end(id, GoalStatus::Failed, INTERRUPTED, None).await,
+                    Stage::Approvals(ids) => {
+                        let (status, text) =
+                            self.host.await_approvals(ids).await.map_err(internal)?;
+                        self.end(id, status, &text, None).await
+                    }
+                    Stage::Sent {
+                        from_twin,
+                        message,
+                        until_ms,
+                    } => {
+                        let wait = Duration::from_millis(until_ms.saturating_sub(now_ms()));
+                        let answer = self.host.await_answer(from_twin, message, wait).await;
+                        let none = || {
+                            (
+                                GoalStatus::Failed,
+                                "The twin's node did not answer in time.".to_owned(),
+                            )
+                        };
+                        let (status, text) = answer.map_err(internal)?.unwrap_or_else(none);
+                        self.end(id, status, &text, None).await
+                    }
+                }
+            };
+            if record.has_ended() {
+                return Ok(());
+            }
+            if let Some(Err(error)) = ended.run_until_cancelled(step).await {
+                self.end(id, GoalStatus::Failed, &error.message, None)
+                    .await?;
+            }
+        }
+    }
+
+    async fn advance(
+        &self,
+        id: &str,
+        stage: Stage,
+        state: TaskState,
+        text: Option<&str>,
+    ) -> Result<Record, A2AError> {
+        let mut change = |record: &mut Record| {
+            if !record.has_ended() {
+                record.stage = stage.clone();
+            }
+            Ok(record.set_status(state.clone(), text, SystemTime::now()))
+        };
+        self.tasks.change(id, &mut change).await
+    }
+
+    async fn end(
+        &self,
+        id: &str,
+        status: GoalStatus,
+        text: &str,
+        files: Option<Artifact>,
+    ) -> Result<(), A2AError> {
+        let state = match status {
+            GoalStatus::Completed => TaskState::Completed,
+            GoalStatus::Refused => TaskState::Rejected,
+            GoalStatus::Failed => TaskState::Failed,
+        };
+        let mut change = |record: &mut Record| {
+            let mut events = Vec::new();
+            if status == GoalStatus::Completed {
+                for artifact in std::iter::once(parts::answer(text)).chain(files.clone()) {
+                    events.extend(record.set_artifact(artifact));
+                }
+            }
+            events.extend(record.set_status(state.clone(), Some(text), SystemTime::now()));
+            Ok(events)
+        };
+        self.tasks.change(id, &mut change).await.map(drop)
+    }
+
+    /// What was said in the earlier tasks of this context, for a model. Another agent's talk is no memory.
+    async fn conversation(&self, record: &Record) -> Result<Option<Attachment>, A2AError> {
+        if !self.host.has_model() {
+            return Ok(None);
+        }
+        let mut earlier = self.tasks.of(&record.owner).await?;
+        earlier.retain(|other| {
+            other.has_ended()
+                && other.task.context_id == record.task.context_id
+                && other.agent.did == record.agent.did
+        });
+        let last = &earlier[earlier.len().saturating_sub(EARLIER_TASKS)..];
+        let lines = last.iter().flat_map(Record::history).map(|message| {
+            let who = if message.role == Role::User {
+                "They said"
+            } else {
+                "You said"
+            };
+            format!("{who}: {:.2000}\n", parts::text(&message.parts))
+        });
+        let text: String = lines.collect();
+        let name = "the conversation so far".to_owned();
+        Ok((!text.is_empty()).then_some(Attachment::Text { name, text }))
+    }
+
+    async fn run_here(&self, record: &Record) -> Result<(), A2AError> {
+        let id = &record.task.id;
+        let mut asked = parts::asked(record.history())?;
+        asked
+            .attachments
+            .splice(..0, self.conversation(record).await?);
+        let request = GoalRequest {
+            // An agent's words are not the user's, whichever token it has.
+            origin: Origin::Visitor,
+            budget: Some(Budget::default()),
+            attachments: asked.attachments,
+            ..GoalRequest::new(asked.goal)
+        };
+        let _turn = self.running.acquire().await.map_err(internal)?;
+        self.advance(id, Stage::Running, TaskState::Working, None)
+            .await?;
+        let (sink, mut progress) = mpsc::channel(PROGRESS_QUEUE);
+        let mut goal = self.host.run(&record.agent.twin_id, request, sink);
+        let done = loop {
+            tokio::select! {
+                biased;
+                Some(news) = progress.recv() => match news {
+                    Progress::Text { delta } => self.tasks.show_text(id, &delta).await,
+                    Progress::Step(step) if step.kind == StepKind::Tool => {
+                        let text = format!("called {}", step.name);
+                        self.advance(id, Stage::Running, TaskState::Working, Some(&text)).await?;
+                    }
+                    _ => {}
+                },
+                done = &mut goal => break done.map_err(internal)?,
+            }
+        };
+        if done.approvals.is_empty() {
+            return self
+                .end(id, done.status, &done.output, parts::files(&done))
+                .await;
+        }
+        let tools: Vec<&str> = done
+            .approvals
+            .iter()
+            .map(|call| call.tool.as_str())
+            .collect();
+        let text = format!(
+            "The twin's user has to approve this first: {}. The task goes on by itself.",
+            tools.join(", ")
+        );
+        let ids = done.approvals.iter().map(|call| call.id).collect();
+        // Section 7.6: an approval by a person counts as an authorization.
+        self.advance(
+            id,
+            Stage::Approvals(ids),
+            TaskState::AuthRequired,
+            Some(&text),
+        )
+        .await
+        .map(drop)
+    }
+
+    /// The other twin only reads, so a question that a crash makes us send twice does no harm.
+    async fn send_away(&self, record: &Record) -> Result<(), A2AError> {
+        let id = &record.task.id;
+        let agents = self.host.agents().await.map_err(internal)?;
+        let own = agents.into_iter().find(|agent| agent.place == Place::Here);
+        let own =
+            own.ok_or_else(|| internal("this node has no twin that could pass the task on"))?;
+        let goal = parts::asked(record.history())?.goal;
+        let message = match self
+            .host
+            .send(&own.twin_id, &record.agent.did, &goal, REMOTE_LIFE)
+            .await
+        {
+            Ok(message) => message,
+            Err(ApiError::Forbidden(why)) => {
+                return self.end(id, GoalStatus::Refused, &why, None).await;
+            }
+            Err(error) => return Err(internal(error)),
+        };
+        let (state, text) = match message.reason {
+            None => (TaskState::Working, "The twin's node has the task."),
+            Some(_) => (
+                TaskState::Submitted,
+                "The twin's node is away. The task is kept until it is back.",
+            ),
+        };
+        let stage = Stage::Sent {
+            from_twin: own.twin_id,
+            message: Box::new(message),
+            until_ms: now_ms().saturating_add(REMOTE_LIFE.as_secs() * 1000),
+        };
+        self.advance(id, stage, state, Some(text)).await.map(drop)
+    }
+}

@@ -1,0 +1,167 @@
+//! The twins of this node and of the swarm, as the A2A server needs them.
+
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use pagi_a2a::{Agent, Host, Place, Server, Skill};
+use pagi_api::{
+    ApiError,
+    approvals::{Answer, AnswerApproval},
+    goal::{GoalRequest, GoalStatus, Interaction, ProgressSink},
+    messages::SentMessage,
+    schedules::RunStatus,
+};
+use pagi_plugin_host::ToolSource;
+use pagi_twin::{Mind, inference::Engine};
+
+use super::PagiNode;
+
+struct Twins {
+    mind: Mind,
+    node: Weak<PagiNode>,
+}
+
+pub(super) fn open(node: &Arc<PagiNode>) -> Result<Arc<Server>, ApiError> {
+    let twins = Twins {
+        mind: node.mind.clone(),
+        node: Arc::downgrade(node),
+    };
+    let egress = node.gateway.host().config().egress.clone();
+    Server::open(
+        node.store.clone(),
+        node.identity.clone(),
+        egress,
+        Box::new(twins),
+    )
+}
+
+impl Twins {
+    fn node(&self) -> Result<Arc<PagiNode>, ApiError> {
+        let node = self.node.upgrade();
+        node.ok_or_else(|| ApiError::Unavailable("the node is stopping".into()))
+    }
+}
+
+#[async_trait]
+impl Host for Twins {
+    async fn agents(&self) -> Result<Vec<Agent>, ApiError> {
+        let (mut twins, mut own) = (self.node()?.everybody().await?, self.mind.twins()?);
+        own.retain(pagi_api::twins::Twin::is_active);
+        twins.retain(|twin| !twin.local || own.iter().any(|own| own.did == twin.did));
+        // The oldest twin of this node comes first.
+        twins.sort_by_key(|twin| {
+            (
+                !twin.local,
+                own.iter()
+                    .find(|own| own.did == twin.did)
+                    .map(|own| &own.created_at),
+            )
+        });
+        let agents = twins.into_iter().map(|twin| Agent {
+            place: if twin.local {
+                Place::Here
+            } else {
+                Place::Swarm
+            },
+            twin_id: twin.twin_id,
+            did: twin.did,
+            name: twin.name,
+            role: twin.role,
+        });
+        Ok(agents.collect())
+    }
+
+    async fn skills(&self, agent: &Agent) -> Result<Vec<Skill>, ApiError> {
+        let node = self.node()?;
+        let mut tools = node.gateway.allowed(if agent.place == Place::Here {
+            &agent.twin_id
+        } else {
+            ""
+        });
+        if agent.place == Place::Swarm {
+            tools.retain(|tool| {
+                tool.source == ToolSource::Native
+                    && Mind::serves_research(&tool.name, tool.annotations.read_only)
+            });
+        }
+        let tools = tools.into_iter().map(|tool| Skill {
+            is_common: tool.source == ToolSource::Native,
+            examples: tool
+                .examples
+                .into_iter()
+                .map(|example| example.request)
+                .collect(),
+            id: tool.name,
+            description: tool.description,
+            tag: "tool",
+        });
+        let playbook = node.hive.playbook();
+        let lessons = playbook.state.cases().map(|(case, _)| {
+            Skill::lesson(
+                &case.id,
+                &case.terms,
+                case.steps.iter().map(|step| step.tool.as_str()).collect(),
+            )
+        });
+        Ok(tools.chain(lessons).collect())
+    }
+
+    fn has_model(&self) -> bool {
+        matches!(self.mind.engine(), Engine::Model(_))
+    }
+
+    async fn run(
+        &self,
+        twin_id: &str,
+        goal: GoalRequest,
+        progress: ProgressSink,
+    ) -> Result<Interaction, ApiError> {
+        Ok(self.mind.interact(twin_id, goal, Some(progress)).await?)
+    }
+
+    async fn await_approvals(&self, ids: &[u64]) -> Result<(GoalStatus, String), ApiError> {
+        for id in ids {
+            self.mind.await_approval(*id).await?;
+        }
+        Ok(match self.mind.answered(ids).unwrap_or_default() {
+            (RunStatus::Completed, text) => (GoalStatus::Completed, text),
+            (_, text) => (GoalStatus::Failed, text),
+        })
+    }
+
+    async fn withdraw(&self, ids: &[u64]) {
+        for id in ids {
+            let no = AnswerApproval {
+                decision: Answer::No,
+                values: Default::default(),
+            };
+            // It fails if the user has just answered.
+            let _ = self.mind.decide(*id, no).await;
+        }
+    }
+
+    async fn send(
+        &self,
+        from_twin: &str,
+        to_did: &str,
+        question: &str,
+        life: Duration,
+    ) -> Result<SentMessage, ApiError> {
+        Ok(self
+            .mind
+            .ask_research(from_twin, to_did, question, life)
+            .await?)
+    }
+
+    async fn await_answer(
+        &self,
+        from_twin: &str,
+        sent: &SentMessage,
+        wait: Duration,
+    ) -> Result<Option<(GoalStatus, String)>, ApiError> {
+        Ok(self.mind.await_research(from_twin, sent, wait).await?)
+    }
+}
