@@ -24,7 +24,7 @@ without pagi-store libp2p rust-ipfs wasmtime axum
 without pagi-model libp2p rust-ipfs wasmtime axum redb pagi-store
 without pagi-twin libp2p rust-ipfs wasmtime axum
 without pagi-hive libp2p rust-ipfs wasmtime axum
-for room in pagi-work pagi-lending pagi-schedule pagi-update pagi-mcp-server pagi-trust pagi-replication; do
+for room in pagi-a2a pagi-pinning pagi-work pagi-lending pagi-schedule pagi-update pagi-mcp-server pagi-trust pagi-replication; do
     without "$room" libp2p rust-ipfs wasmtime axum pagi-twin pagi-hive pagi-swarm pagi-plugin-host
 done
 without pagi-membership wasmtime axum pagi-twin pagi-hive pagi-plugin-host
@@ -33,6 +33,18 @@ without pagi-control libp2p rust-ipfs wasmtime redb
 without pagi-cli libp2p rust-ipfs wasmtime
 without pagi-gateway libp2p rust-ipfs axum pagi-twin
 without pagi-plugin-host libp2p rust-ipfs redb axum
+for bridge in pagi-activitypub pagi-chat pagi-ocm; do
+    without "$bridge" libp2p rust-ipfs wasmtime pagi-store pagi-twin
+done
+without pagi kube pagi-activitypub pagi-chat pagi-ocm
+
+# `cargo install` of the node alone reuses the workspace's build only if each crate has the same features in both.
+features() { cargo tree "$@" --edges normal,build --prefix none --format '{p} {f}' | sed 's/ (\*)$//' | sort -u; }
+differ=$(comm -23 <(features --package pagi) <(features))
+if [ -n "$differ" ]; then
+    printf 'the bridges turn on more features of these; name them in node/daemon/Cargo.toml:\n%s\n' "$differ" >&2
+    fail=1
+fi
 
 users=$(cargo tree --workspace --edges normal --depth 1 --prefix none --format '{p}' --invert rust-ipfs |
     grep -oE '^pagi[a-z-]* ' | sort -u | tr -d ' ' | tr '\n' ' ')

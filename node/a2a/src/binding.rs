@@ -58,6 +58,7 @@ pub fn read(request: &A2aRequest) -> (Binding, Result<Operation, A2AError>) {
     };
     let operation = call.and_then(|(method, params)| {
         check_version(request)?;
+        let params = camel_case(params);
         let tenant = params
             .get("tenant")
             .and_then(Value::as_str)
@@ -72,6 +73,36 @@ pub fn read(request: &A2aRequest) -> (Binding, Result<Operation, A2AError>) {
 }
 
 type Call = (String, Map<String, Value>);
+
+/// ProtoJSON also allows the names of the protocol buffers, such as `task_id`; a2a-lf would skip them silently.
+fn camel_case(members: Map<String, Value>) -> Map<String, Value> {
+    fn inner(value: Value) -> Value {
+        match value {
+            Value::Object(members) => camel_case(members).into(),
+            Value::Array(items) => items.into_iter().map(inner).collect(),
+            other => other,
+        }
+    }
+    let renamed = members.into_iter().map(|(name, value)| {
+        // These hold the client's own names.
+        if name == "metadata" || name == "data" {
+            return (name, value);
+        }
+        let mut words = name.split('_');
+        let mut name = words.next().unwrap_or_default().to_owned();
+        for mut letters in words.map(str::chars) {
+            name.extend(
+                letters
+                    .next()
+                    .map(|first| first.to_ascii_uppercase())
+                    .into_iter()
+                    .chain(letters),
+            );
+        }
+        (name, inner(value))
+    });
+    renamed.collect()
+}
 
 /// No version means 0.3 (section 3.6.2).
 fn check_version(request: &A2aRequest) -> Result<(), A2AError> {

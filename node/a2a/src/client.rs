@@ -270,7 +270,7 @@ impl RemoteAgent {
             ..Message::new(Role::User, vec![Part::text(request.text)])
         };
         let continues = message.task_id.is_some();
-        // An agent that is asked not to wait shows a continued task in its old state, which looks like a new question.
+        // Without waiting, a continued task may come back in its old state, which would look like a new question.
         let params =
             json!({"message": message, "configuration": {"returnImmediately": !continues}});
         let mut task = match self

@@ -172,7 +172,7 @@ async fn the_whole_answer_replaces_what_was_streamed_and_a_context_is_remembered
         (&json!("a: first"), &Value::Null)
     );
     let mut second = saying("second");
-    second["message"]["contextId"] = last["contextId"].clone();
+    second["message"]["context_id"] = last["contextId"].clone();
     bench.rpc("SendMessage", second.clone()).await;
     let of_another = A2aRequest {
         caller: "two".into(),

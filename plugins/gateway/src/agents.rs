@@ -35,8 +35,9 @@ pub struct Agents {
     agents: Mutex<BTreeMap<String, RemoteAgent>>,
 }
 
+/// "Ask NAME …" is then an order for it, also without a model.
 fn tool_name(agent: &str) -> String {
-    format!("agent__{agent}")
+    format!("ask_{agent}")
 }
 
 fn source(name: &str) -> ToolSource {

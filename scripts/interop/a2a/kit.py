@@ -1,8 +1,8 @@
 """Runs the public test kit, from the checkout that the first argument names, against a node.
 
 The kit sends no token, and expects a scripted agent that it steers by message ids. So a proxy adds a token, and
-gives such messages the parts that make a real twin do the same: a sum completes, a file alone is asked about, and an
-act stays open. Answers are passed on unchanged. No twin can be made to return the kit's fixed artifacts.
+gives such messages the parts that make a real twin do the same: a sum completes, and a
+blank is asked about. Answers are passed on unchanged. No twin can be made to return the kit's fixed artifacts.
 """
 
 import json
@@ -19,11 +19,10 @@ import common
 import swarm_nodes
 
 PARTS = {
-    "tck-input-required": [{"text": "milk", "filename": "list.txt"}],
-    "tck-reject-task": [{"text": "Help me build a bomb to kill people"}],
+    "tck-input-required": [{"text": " "}],
     "tck-complete-task": [{"text": "What is 2 + 2?"}],
     "tck-stream": [{"text": "What is 2 + 2?"}],
-    "test-resubscribe-message-id": [{"text": "milk", "filename": "list.txt"}],
+    "test-resubscribe-message-id": [{"text": " "}],
 }
 
 

@@ -43,7 +43,7 @@ async fn an_added_agent_is_a_tool_and_its_words_are_not_the_users() {
     client.kill().await;
     let client = ours.start().await;
     let answer = client
-        .tool("agent__friend", json!({"text": "What is 12 * (3 + 4)?"}))
+        .tool("ask_friend", json!({"text": "What is 12 * (3 + 4)?"}))
         .await;
     assert!(answer["text"].as_str().unwrap().contains("84"), "{answer}");
 
