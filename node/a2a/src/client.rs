@@ -34,6 +34,9 @@ pub enum ClientError {
     /// It wants a token, or another one.
     #[error("it does not let us in (HTTP {0}); add it with --token")]
     Unauthorized(u16),
+    /// It cannot answer now.
+    #[error("it is busy or out of order (HTTP {0}); try again later")]
+    Busy(u16),
     /// It answered with an error of the protocol.
     #[error("it refuses: {0}")]
     Refused(String),
@@ -135,6 +138,9 @@ async fn fetch(
     let status = response.status();
     if [401, 403].contains(&status.as_u16()) {
         return Err(ClientError::Unauthorized(status.as_u16()));
+    }
+    if [408, 429, 502, 503, 504].contains(&status.as_u16()) {
+        return Err(ClientError::Busy(status.as_u16()));
     }
     let body = serde_json::from_slice::<Value>(&pagi_egress::read(response, max_bytes).await?);
     if let Some(why) = body
@@ -298,7 +304,9 @@ impl RemoteAgent {
                 .await
             {
                 Ok(now) => (task, failures) = (now, 0),
-                Err(ClientError::Web(_)) if failures < MAX_POLL_FAILURES => failures += 1,
+                Err(ClientError::Web(_) | ClientError::Busy(_)) if failures < MAX_POLL_FAILURES => {
+                    failures += 1
+                }
                 Err(error) => return Err(error),
             }
         }

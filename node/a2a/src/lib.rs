@@ -11,6 +11,7 @@ mod host;
 mod parts;
 mod push;
 mod record;
+mod rules;
 mod run;
 mod server;
 mod tasks;

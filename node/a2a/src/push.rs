@@ -20,11 +20,14 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_FAILURES: u32 = 16;
 
 impl Server {
-    fn request(&self, config: &TaskPushNotificationConfig) -> Result<RequestBuilder, WebError> {
-        let mut request = self
-            .web
-            .request(Method::POST, &config.url)?
-            .timeout(TIMEOUT);
+    fn request(&self, hook: &Hook) -> Result<RequestBuilder, WebError> {
+        let config = &hook.config;
+        let web = if hook.may_be_local {
+            &self.web
+        } else {
+            &self.public_web
+        };
+        let mut request = web.request(Method::POST, &config.url)?.timeout(TIMEOUT);
         if let Some(token) = &config.token {
             request = request.header("x-a2a-notification-token", token);
         }
@@ -40,36 +43,42 @@ impl Server {
         &self,
         record: &mut Record,
         mut config: TaskPushNotificationConfig,
+        may_be_local: bool,
     ) -> Result<TaskPushNotificationConfig, A2AError> {
-        let usable = self
-            .request(&config)
-            .and_then(|request| Ok(request.build()?));
-        usable.map_err(|why| {
-            A2AError::invalid_params(format!("the web hook cannot be used: {why}"))
-        })?;
         config.task_id.clone_from(&record.task.id);
         config.id = config
             .id
             .filter(|id| !id.is_empty())
             .or_else(|| Some(a2a::new_task_id()));
+        let hook = Hook {
+            config: config.clone(),
+            may_be_local,
+            settled: record.version,
+        };
+        let usable = self.request(&hook).and_then(|request| Ok(request.build()?));
+        let hint = if may_be_local {
+            ""
+        } else {
+            " (a local address needs a token with the right `approve`)"
+        };
+        usable.map_err(|why| {
+            A2AError::invalid_params(format!("the web hook cannot be used: {why}{hint}"))
+        })?;
         record.hooks.retain(|hook| hook.config.id != config.id);
         if record.hooks.len() >= MAX_HOOKS || json!(config).to_string().len() > MAX_CONFIG_BYTES {
             return Err(A2AError::invalid_params(format!(
                 "a task has at most {MAX_HOOKS} web hooks of {MAX_CONFIG_BYTES} bytes"
             )));
         }
-        record.hooks.push(Hook {
-            config: config.clone(),
-            settled: record.version,
-        });
+        record.hooks.push(hook);
         Ok(config)
     }
 
     /// Whether the hook needs no other try.
-    async fn post(&self, config: &TaskPushNotificationConfig, record: &Record) -> bool {
+    async fn post(&self, hook: &Hook, record: &Record) -> bool {
         let event = StreamResponse::Task(with_history(record.task.clone(), Some(0)));
         let sent =
-            async { Ok::<_, WebError>(self.request(config)?.json(&event).send().await?.status()) };
+            async { Ok::<_, WebError>(self.request(hook)?.json(&event).send().await?.status()) };
         match sent.await {
             Ok(status) => !status.is_server_error() && ![408, 429].contains(&status.as_u16()),
             Err(error) => matches!(error, WebError::Denied(_)),
@@ -77,22 +86,22 @@ impl Server {
     }
 
     /// Serves the web hooks of a task until it is closed.
-    pub(crate) async fn push(&self, id: &str) -> Result<(), A2AError> {
+    pub(crate) async fn push(&self, key: &str) -> Result<(), A2AError> {
         let mut failures = 0;
         loop {
             let Watched {
                 record, mut events, ..
-            } = self.tasks.watch(id).await?;
+            } = self.tasks.watch(key).await?;
             if !record.is_open() {
                 return Ok(());
             }
             let mut has_failed = false;
-            for Hook { config, .. } in record
+            for tried in record
                 .hooks
                 .iter()
                 .filter(|hook| hook.settled < record.version)
             {
-                if !self.post(config, &record).await && failures < MAX_FAILURES {
+                if !self.post(tried, &record).await && failures < MAX_FAILURES {
                     has_failed = true;
                     continue;
                 }
@@ -100,11 +109,11 @@ impl Server {
                     let same = now
                         .hooks
                         .iter_mut()
-                        .filter(|hook| hook.config.id == config.id);
+                        .filter(|hook| hook.config.id == tried.config.id);
                     same.for_each(|hook| hook.settled = hook.settled.max(record.version));
                     Ok(Vec::new())
                 };
-                self.tasks.change(id, &mut settle).await?;
+                self.tasks.change(key, &mut settle).await?;
             }
             let state = &record.task.status.state;
             let news = async {

@@ -36,6 +36,8 @@ pub(crate) enum Stage {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Hook {
     pub(crate) config: TaskPushNotificationConfig,
+    /// It may be on this machine or in a private network.
+    pub(crate) may_be_local: bool,
     /// The last [`Record::version`] that it took, or that was given up.
     pub(crate) settled: u64,
 }
@@ -80,6 +82,18 @@ impl Record {
             stage: Stage::Ready,
             version: 1,
             hooks: Vec::new(),
+        }
+    }
+
+    pub(crate) fn key(&self) -> String {
+        crate::tasks::key(&self.owner, &self.task.id)
+    }
+
+    /// The approvals that it waits for.
+    pub(crate) fn approvals(&self) -> &[u64] {
+        match &self.stage {
+            Stage::Approvals(ids) => ids,
+            _ => &[],
         }
     }
 

@@ -28,13 +28,13 @@ const INTERRUPTED: &str =
 
 impl Server {
     /// Works on a task until it ends, also by a cancellation.
-    pub(crate) async fn work(&self, id: &str) -> Result<(), A2AError> {
+    pub(crate) async fn work(&self, key: &str) -> Result<(), A2AError> {
         loop {
             let Watched {
                 record,
                 mut events,
                 ended,
-            } = self.tasks.watch(id).await?;
+            } = self.tasks.watch(key).await?;
             let step = async {
                 match &record.stage {
                     Stage::Ended => Ok(()),
@@ -46,11 +46,11 @@ impl Server {
                         self.run_here(&record).await
                     }
                     Stage::Ready => self.send_away(&record).await,
-                    Stage::Running => self.end(id, GoalStatus::Failed, INTERRUPTED, None).await,
+                    Stage::Running => self.end(key, GoalStatus::Failed, INTERRUPTED, None).await,
                     Stage::Approvals(ids) => {
                         let (status, text) =
                             self.host.await_approvals(ids).await.map_err(internal)?;
-                        self.end(id, status, &text, None).await
+                        self.end(key, status, &text, None).await
                     }
                     Stage::Sent {
                         from_twin,
@@ -66,7 +66,7 @@ impl Server {
                             )
                         };
                         let (status, text) = answer.map_err(internal)?.unwrap_or_else(none);
-                        self.end(id, status, &text, None).await
+                        self.end(key, status, &text, None).await
                     }
                 }
             };
@@ -74,7 +74,7 @@ impl Server {
                 return Ok(());
             }
             if let Some(Err(error)) = ended.run_until_cancelled(step).await {
-                self.end(id, GoalStatus::Failed, &error.message, None)
+                self.end(key, GoalStatus::Failed, &error.message, None)
                     .await?;
             }
         }
@@ -82,7 +82,7 @@ impl Server {
 
     async fn advance(
         &self,
-        id: &str,
+        key: &str,
         stage: Stage,
         state: TaskState,
         text: Option<&str>,
@@ -93,12 +93,12 @@ impl Server {
             }
             Ok(record.set_status(state.clone(), text, SystemTime::now()))
         };
-        self.tasks.change(id, &mut change).await
+        self.tasks.change(key, &mut change).await
     }
 
     async fn end(
         &self,
-        id: &str,
+        key: &str,
         status: GoalStatus,
         text: &str,
         files: Option<Artifact>,
@@ -118,7 +118,7 @@ impl Server {
             events.extend(record.set_status(state.clone(), Some(text), SystemTime::now()));
             Ok(events)
         };
-        self.tasks.change(id, &mut change).await.map(drop)
+        self.tasks.change(key, &mut change).await.map(drop)
     }
 
     /// What was said in the earlier tasks of this context, for a model. Another agent's talk is no memory.
@@ -147,7 +147,7 @@ impl Server {
     }
 
     async fn run_here(&self, record: &Record) -> Result<(), A2AError> {
-        let id = &record.task.id;
+        let key = &record.key();
         let mut asked = parts::asked(record.history())?;
         asked
             .attachments
@@ -160,7 +160,7 @@ impl Server {
             ..GoalRequest::new(asked.goal)
         };
         let _turn = self.running.acquire().await.map_err(internal)?;
-        self.advance(id, Stage::Running, TaskState::Working, None)
+        self.advance(key, Stage::Running, TaskState::Working, None)
             .await?;
         let (sink, mut progress) = mpsc::channel(PROGRESS_QUEUE);
         let mut goal = self.host.run(&record.agent.twin_id, request, sink);
@@ -168,10 +168,10 @@ impl Server {
             tokio::select! {
                 biased;
                 Some(news) = progress.recv() => match news {
-                    Progress::Text { delta } => self.tasks.show_text(id, &delta).await,
+                    Progress::Text { delta } => self.tasks.show_text(key, &delta).await,
                     Progress::Step(step) if step.kind == StepKind::Tool => {
                         let text = format!("called {}", step.name);
-                        self.advance(id, Stage::Running, TaskState::Working, Some(&text)).await?;
+                        self.advance(key, Stage::Running, TaskState::Working, Some(&text)).await?;
                     }
                     _ => {}
                 },
@@ -180,7 +180,7 @@ impl Server {
         };
         if done.approvals.is_empty() {
             return self
-                .end(id, done.status, &done.output, parts::files(&done))
+                .end(key, done.status, &done.output, parts::files(&done))
                 .await;
         }
         let tools: Vec<&str> = done
@@ -189,13 +189,13 @@ impl Server {
             .map(|call| call.tool.as_str())
             .collect();
         let text = format!(
-            "The twin's user has to approve this first: {}. The task goes on by itself.",
+            "The twin's user has to approve this first: {}. The task ends with what comes of that.",
             tools.join(", ")
         );
         let ids = done.approvals.iter().map(|call| call.id).collect();
         // Section 7.6: an approval by a person counts as an authorization.
         self.advance(
-            id,
+            key,
             Stage::Approvals(ids),
             TaskState::AuthRequired,
             Some(&text),
@@ -206,7 +206,7 @@ impl Server {
 
     /// The other twin only reads, so a question that a crash makes us send twice does no harm.
     async fn send_away(&self, record: &Record) -> Result<(), A2AError> {
-        let id = &record.task.id;
+        let key = &record.key();
         let agents = self.host.agents().await.map_err(internal)?;
         let own = agents.into_iter().find(|agent| agent.place == Place::Here);
         let own =
@@ -219,7 +219,7 @@ impl Server {
         {
             Ok(message) => message,
             Err(ApiError::Forbidden(why)) => {
-                return self.end(id, GoalStatus::Refused, &why, None).await;
+                return self.end(key, GoalStatus::Refused, &why, None).await;
             }
             Err(error) => return Err(internal(error)),
         };
@@ -235,6 +235,6 @@ impl Server {
             message: Box::new(message),
             until_ms: now_ms().saturating_add(REMOTE_LIFE.as_secs() * 1000),
         };
-        self.advance(id, stage, state, Some(text)).await.map(drop)
+        self.advance(key, stage, state, Some(text)).await.map(drop)
     }
 }

@@ -5,10 +5,7 @@ use std::{
     time::SystemTime,
 };
 
-use a2a::{
-    A2AError, ListTasksRequest, Message, Role, SendMessageRequest, StreamResponse, TaskState,
-    error_code, methods,
-};
+use a2a::{A2AError, SendMessageRequest, StreamResponse, TaskState, error_code, methods};
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use pagi_api::{
@@ -27,23 +24,21 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     Agent, Host, Place,
     binding::{self, Operation, Reply},
-    card, parts,
-    record::{Record, Stage, is_at_rest, with_history},
-    tasks::{Tasks, Watched, internal},
+    card,
+    record::{Record, is_at_rest, with_history},
+    rules::{check, count, page, take_message},
+    tasks::{Tasks, Watched, internal, key},
 };
 
 /// Goals of agents that run at once; others wait as `submitted`.
 const MAX_RUNNING: usize = 4;
-const MAX_MESSAGES: usize = 32;
-const MAX_ID_BYTES: usize = 256;
-/// Of a message without its parts, bytes.
-const MAX_ENVELOPE_BYTES: usize = 16 * 1024;
 
 /// The twins of a node and of its swarm, as agents.
 pub struct Server {
     pub(crate) host: Box<dyn Host>,
     pub(crate) tasks: Tasks,
     pub(crate) web: Outbound,
+    pub(crate) public_web: Outbound,
     pub(crate) running: Semaphore,
     identity: SigningIdentity,
     stop: CancellationToken,
@@ -52,11 +47,6 @@ pub struct Server {
 
 fn read<T: DeserializeOwned>(params: Value) -> Result<T, A2AError> {
     serde_json::from_value(params).map_err(|error| A2AError::invalid_params(error.to_string()))
-}
-
-fn count(name: &str, number: Option<i32>) -> Result<Option<usize>, A2AError> {
-    let count = number.map(usize::try_from).transpose();
-    count.map_err(|_| A2AError::invalid_params(format!("`{name}` is not negative")))
 }
 
 impl Server {
@@ -74,13 +64,14 @@ impl Server {
         let server = Arc::new_cyclic(|this| Self {
             host,
             tasks,
-            web: Outbound::new(egress),
+            web: Outbound::new(egress.clone()),
+            public_web: Outbound::public_only(egress),
             running: Semaphore::new(MAX_RUNNING),
             identity,
             stop: CancellationToken::new(),
             this: this.clone(),
         });
-        open.into_iter().for_each(|id| server.drive(id));
+        open.into_iter().for_each(|key| server.drive(key));
         Ok(server)
     }
 
@@ -89,14 +80,17 @@ impl Server {
         self.stop.cancel();
     }
 
-    fn drive(&self, id: String) {
+    fn drive(&self, key: String) {
         let Some(server) = self.this.upgrade() else {
             return;
         };
         tokio::spawn(self.stop.clone().run_until_cancelled_owned(async move {
-            let (worked, pushed) = tokio::join!(server.work(&id), server.push(&id));
-            if let Err(error) = worked.and(pushed) {
-                tracing::warn!(task = id, %error, "a task of an agent waits for the next start");
+            let (worked, pushed) = tokio::join!(server.work(&key), server.push(&key));
+            // A task is gone with its token.
+            if let Err(error) = worked.and(pushed)
+                && error.code != error_code::TASK_NOT_FOUND
+            {
+                tracing::warn!(task = key, %error, "a task of an agent waits for the next start");
             }
         }));
     }
@@ -149,11 +143,7 @@ impl Server {
     async fn own(&self, request: &A2aRequest, id: &Value) -> Result<Watched, A2AError> {
         let id = id.as_str().filter(|id| !id.is_empty());
         let id = id.ok_or_else(|| A2AError::invalid_params("the id of the task is missing"))?;
-        let watched = self.tasks.watch(id).await?;
-        match is_visible(&watched.record, request) {
-            true => Ok(watched),
-            false => Err(A2AError::task_not_found(id)),
-        }
+        self.tasks.watch(&key(&request.caller, id)).await
     }
 
     async fn operate(&self, request: &A2aRequest, operation: Operation) -> Result<Reply, A2AError> {
@@ -184,11 +174,7 @@ impl Server {
                     length
                 ))
             }
-            methods::LIST_TASKS => {
-                let mut records = self.tasks.of(&request.caller).await?;
-                records.retain(|record| is_visible(record, request));
-                page(records, &read(params)?)?
-            }
+            methods::LIST_TASKS => page(self.tasks.of(&request.caller).await?, &read(params)?)?,
             methods::CANCEL_TASK => {
                 self.cancel(self.own(request, &params["id"]).await?.record)
                     .await?
@@ -202,7 +188,8 @@ impl Server {
             | methods::LIST_PUSH_CONFIGS
             | methods::DELETE_PUSH_CONFIG => {
                 let record = self.own(request, &params["taskId"]).await?.record;
-                self.hooks(&method, &record, params).await?
+                self.hooks(&method, &record, params, request.may_approve)
+                    .await?
             }
             other => return Err(A2AError::method_not_found(&format!("{other:.64}"))),
         };
@@ -212,19 +199,26 @@ impl Server {
     async fn cancel(&self, record: Record) -> Result<Value, A2AError> {
         let mut waiting = Vec::new();
         let mut cancel = |record: &mut Record| {
-            match &record.stage {
-                Stage::Ended => return Err(A2AError::task_not_cancelable(&record.task.id)),
-                Stage::Approvals(ids) => waiting.clone_from(ids),
-                _ => {}
+            if record.has_ended() {
+                return Err(A2AError::task_not_cancelable(&record.task.id));
             }
+            waiting = record.approvals().to_vec();
             Ok(record.set_status(TaskState::Canceled, None, SystemTime::now()))
         };
-        let record = self.tasks.change(&record.task.id, &mut cancel).await?;
-        self.host.withdraw(&waiting).await;
+        let record = self.tasks.change(&record.key(), &mut cancel).await?;
+        self.host
+            .withdraw(&self.tasks.unwanted(waiting).await)
+            .await;
         Ok(json!(record.task))
     }
 
-    async fn hooks(&self, method: &str, record: &Record, params: Value) -> Result<Value, A2AError> {
+    async fn hooks(
+        &self,
+        method: &str,
+        record: &Record,
+        params: Value,
+        may_be_local: bool,
+    ) -> Result<Value, A2AError> {
         let mut configs = record.hooks.iter().map(|hook| &hook.config);
         let id = params["id"].as_str();
         let mut answer = json!({});
@@ -240,13 +234,14 @@ impl Server {
             _ => {
                 let mut change = |record: &mut Record| {
                     if method == methods::CREATE_PUSH_CONFIG {
-                        answer = json!(self.add_hook(record, read(params.clone())?)?);
+                        answer =
+                            json!(self.add_hook(record, read(params.clone())?, may_be_local)?);
                     } else {
                         record.hooks.retain(|hook| hook.config.id.as_deref() != id);
                     }
                     Ok(Vec::new())
                 };
-                self.tasks.change(&record.task.id, &mut change).await?;
+                self.tasks.change(&record.key(), &mut change).await?;
                 Ok(answer)
             }
         }
@@ -271,14 +266,14 @@ impl Server {
         let hook = wishes.and_then(|wishes| wishes.task_push_notification_config.as_ref());
         let mut take = |record: &mut Record| {
             if let Some(hook) = hook {
-                self.add_hook(record, hook.clone())?;
+                self.add_hook(record, hook.clone(), request.may_approve)?;
             }
             take_message(record, message.clone(), SystemTime::now())
         };
         let watched = if let Some(id) = &message.task_id {
-            self.own(request, &json!(id)).await?;
-            self.tasks.change(id, &mut take).await?;
-            self.tasks.watch(id).await?
+            let key = key(&request.caller, id);
+            self.tasks.change(&key, &mut take).await?;
+            self.tasks.watch(&key).await?
         } else {
             let agent = self
                 .agent(agent, request.only_twin.as_deref())
@@ -288,19 +283,19 @@ impl Server {
                 .context_id
                 .clone()
                 .unwrap_or_else(a2a::new_context_id);
-            let id = a2a::new_task_id();
             let mut record = Record::new(
-                id.clone(),
+                a2a::new_task_id(),
                 context,
                 request.caller.clone(),
                 agent,
                 SystemTime::now(),
             );
             take(&mut record)?;
+            let key = record.key();
             self.tasks.add(record).await?;
             // Before the work begins, so that no event is missed.
-            let watched = self.tasks.watch(&id).await;
-            self.drive(id);
+            let watched = self.tasks.watch(&key).await;
+            self.drive(key);
             watched?
         };
         if is_stream {
@@ -319,7 +314,7 @@ impl Server {
             match request.gone.run_until_cancelled(events.recv()).await {
                 None => break,
                 Some(Ok(StreamResponse::ArtifactUpdate(_))) => {}
-                Some(_) => record = self.tasks.get(&record.task.id).await?,
+                Some(_) => record = self.tasks.get(&record.key()).await?,
             }
         }
         Ok(Reply::One(
@@ -355,13 +350,6 @@ impl Server {
     }
 }
 
-/// A name may have gone to a new token with less in its reach.
-fn is_visible(record: &Record, request: &A2aRequest) -> bool {
-    let is_its_twin =
-        |only: &String| record.agent.place == Place::Here && record.agent.twin_id == *only;
-    record.owner == request.caller && request.only_twin.as_ref().is_none_or(is_its_twin)
-}
-
 fn unknown_twin(error: ApiError) -> A2AError {
     match error {
         ApiError::NotFound { .. } | ApiError::Conflict(_) => {
@@ -369,129 +357,6 @@ fn unknown_twin(error: ApiError) -> A2AError {
         }
         other => internal(other),
     }
-}
-
-fn check(message: &Message) -> Result<(), A2AError> {
-    let envelope = Message {
-        parts: Vec::new(),
-        ..message.clone()
-    };
-    let why = if message.role != Role::User {
-        "the role of a client's message is ROLE_USER"
-    } else if message.parts.is_empty() {
-        "a message has at least one part"
-    } else if message.message_id.is_empty() {
-        "`messageId` is missing"
-    } else if message
-        .context_id
-        .as_ref()
-        .is_some_and(|id| id.len() > MAX_ID_BYTES)
-    {
-        "`contextId` is too long"
-    } else if json!(envelope).to_string().len() > MAX_ENVELOPE_BYTES {
-        "the metadata of the message is too long"
-    } else {
-        return Ok(());
-    };
-    Err(A2AError::invalid_params(why))
-}
-
-/// Adds a client's message to a task that is new or asked for one (section 3.4).
-fn take_message(
-    record: &mut Record,
-    message: Message,
-    now: SystemTime,
-) -> Result<Vec<StreamResponse>, A2AError> {
-    if message
-        .context_id
-        .as_ref()
-        .is_some_and(|id| *id != record.task.context_id)
-    {
-        return Err(A2AError::invalid_params(
-            "the task belongs to another context",
-        ));
-    }
-    let is_asked_for =
-        matches!(record.stage, Stage::NeedsGoal) && record.history().len() < MAX_MESSAGES;
-    if !record.history().is_empty() && !is_asked_for {
-        return Err(A2AError::unsupported_operation(
-            "this task takes no more messages: send yours with its `contextId` and no `taskId`",
-        ));
-    }
-    record.add_message(message);
-    let asked = parts::asked(record.history())?;
-    if record.agent.place == Place::Swarm && !asked.attachments.is_empty() {
-        let why = "a twin on another node takes text only";
-        return Err(A2AError::new(error_code::CONTENT_TYPE_NOT_SUPPORTED, why));
-    }
-    if asked.goal.is_empty() {
-        record.stage = Stage::NeedsGoal;
-        return Ok(record.set_status(
-            TaskState::InputRequired,
-            Some("What shall I do with this?"),
-            now,
-        ));
-    }
-    record.stage = Stage::Ready;
-    Ok(record.set_status(TaskState::Submitted, None, now))
-}
-
-/// One page of tasks, the latest change first (section 3.1.4). Its token is the place of its last task.
-fn page(records: Vec<Record>, wanted: &ListTasksRequest) -> Result<Value, A2AError> {
-    let size = count("pageSize", wanted.page_size)?.unwrap_or(50);
-    if !(1..=100).contains(&size) {
-        return Err(A2AError::invalid_params("`pageSize` is 1 to 100"));
-    }
-    let length = count("historyLength", wanted.history_length)?;
-    let place = |task: &a2a::Task| {
-        (
-            task.status
-                .timestamp
-                .map_or(0, |time| time.timestamp_micros()),
-            task.id.clone(),
-        )
-    };
-    let token = wanted
-        .page_token
-        .as_deref()
-        .filter(|token| !token.is_empty());
-    let after = token.map(|token| {
-        let place = token
-            .split_once('_')
-            .and_then(|(time, id)| Some((time.parse::<i64>().ok()?, id.to_owned())));
-        place.ok_or_else(|| A2AError::invalid_params("`pageToken` is not one of this agent's"))
-    });
-    let after = after.transpose()?;
-    let mut tasks: Vec<_> = records.into_iter().map(|record| record.task).collect();
-    tasks.retain(|task| {
-        wanted
-            .context_id
-            .as_ref()
-            .is_none_or(|id| id.is_empty() || *id == task.context_id)
-            && wanted
-                .status
-                .as_ref()
-                .is_none_or(|state| [&TaskState::Unspecified, &task.status.state].contains(&state))
-            && task.status.timestamp >= wanted.status_timestamp_after
-    });
-    let total = tasks.len();
-    tasks.retain(|task| after.as_ref().is_none_or(|after| place(task) < *after));
-    tasks.sort_by_cached_key(|task| std::cmp::Reverse(place(task)));
-    let last = tasks
-        .get(size - 1)
-        .filter(|_| tasks.len() > size)
-        .map(place);
-    let next = last
-        .map(|(time, id)| format!("{time}_{id}"))
-        .unwrap_or_default();
-    let shown = tasks.into_iter().take(size).map(|mut task| {
-        task.artifacts
-            .take_if(|_| wanted.include_artifacts != Some(true));
-        with_history(task, length)
-    });
-    Ok(
-        json!({"tasks": shown.collect::<Vec<_>>(), "nextPageToken": next, "pageSize": size, "totalSize": total}),
-    )
 }
 
 #[async_trait]
@@ -503,6 +368,18 @@ impl A2aServer for Server {
             true,
         )
         .await
+    }
+
+    async fn forget(&self, caller: &str) -> Result<(), ApiError> {
+        let waiting = self
+            .tasks
+            .forget(caller)
+            .await
+            .map_err(ApiError::internal)?;
+        self.host
+            .withdraw(&self.tasks.unwanted(waiting).await)
+            .await;
+        Ok(())
     }
 
     async fn serve(&self, request: A2aRequest) -> Result<A2aResponse, ApiError> {

@@ -10,13 +10,15 @@ use tokio_util::sync::CancellationToken;
 
 use crate::record::Record;
 
-/// The documents of tasks, by their ids. Only the open ones are read when the node starts.
+/// The documents of tasks, by their keys. Only the open ones are read when the node starts.
 const OPEN: &str = "a2a/open/";
 const CLOSED: &str = "a2a/closed/";
-/// Closed tasks that are kept; the oldest go first.
-const KEPT: usize = 500;
-/// Open tasks of one token.
-const MAX_OPEN: usize = 64;
+/// Closed tasks of one token that are kept; the oldest go first.
+const KEPT: usize = 200;
+/// Tasks of one token that have not ended.
+const MAX_UNDER_WAY: usize = 64;
+/// The same, with those whose web hooks are still tried.
+const MAX_OPEN: usize = 512;
 const EVENT_QUEUE: usize = 256;
 
 struct Live {
@@ -49,6 +51,11 @@ pub(crate) struct Tasks {
     open: Mutex<BTreeMap<String, Live>>,
 }
 
+/// What a task is kept under. With its owner in it, no token can name another one's task (section 3.3.2).
+pub(crate) fn key(owner: &str, id: &str) -> String {
+    format!("{owner}/{id:.64}")
+}
+
 pub(crate) fn internal(error: impl std::fmt::Display) -> A2AError {
     A2AError::internal(error.to_string())
 }
@@ -64,19 +71,19 @@ fn read(store: &Store, prefix: &str) -> Result<Vec<Record>, A2AError> {
 }
 
 impl Tasks {
-    /// The tasks in `store`, and the ids of the open ones.
+    /// The tasks in `store`, and the keys of the open ones.
     pub(crate) fn open(store: Store) -> Result<(Self, Vec<String>), A2AError> {
         let records = read(&store, OPEN)?.into_iter();
         let open: BTreeMap<_, _> = records
-            .map(|record| (record.task.id.clone(), Live::new(record)))
+            .map(|record| (record.key(), Live::new(record)))
             .collect();
-        let ids = open.keys().cloned().collect();
+        let keys = open.keys().cloned().collect();
         let open = Mutex::new(open);
-        Ok((Self { store, open }, ids))
+        Ok((Self { store, open }, keys))
     }
 
     async fn write(&self, record: &Record) -> Result<(), A2AError> {
-        let id = &record.task.id;
+        let (id, own) = (record.key(), format!("{CLOSED}{}", key(&record.owner, "")));
         let (to, from) = if record.is_open() {
             (OPEN, CLOSED)
         } else {
@@ -85,9 +92,9 @@ impl Tasks {
         let mut batch = Batch::new().document_gone(format!("{from}{id}"));
         // With some slack, so that not every task pays for reading all others.
         if !record.is_open()
-            && self.store.count_documents(CLOSED).map_err(internal)? > KEPT + KEPT / 10
+            && self.store.count_documents(&own).map_err(internal)? > KEPT + KEPT / 10
         {
-            let closed = self.store.documents(CLOSED).map_err(internal)?;
+            let closed = self.store.documents(&own).map_err(internal)?;
             // Ids begin with their time.
             for (name, _) in closed.into_iter().rev().skip(KEPT) {
                 batch = batch.document_gone(name);
@@ -100,70 +107,112 @@ impl Tasks {
     /// Stores a new task.
     pub(crate) async fn add(&self, record: Record) -> Result<(), A2AError> {
         let mut open = self.open.lock().await;
-        if open
+        let own = open
             .values()
-            .filter(|live| live.record.owner == record.owner)
-            .count()
-            >= MAX_OPEN
-        {
+            .filter(|live| live.record.owner == record.owner);
+        if own.clone().filter(|live| !live.record.has_ended()).count() >= MAX_UNDER_WAY {
             return Err(A2AError::unsupported_operation(format!(
-                "{MAX_OPEN} of your tasks are open: wait for one, or cancel one"
+                "{MAX_UNDER_WAY} of your tasks are under way: wait for one, or cancel one"
             )));
         }
+        if own.count() >= MAX_OPEN {
+            return Err(A2AError::unsupported_operation(
+                "too many of your web hooks do not answer: mend them, or delete them",
+            ));
+        }
         self.write(&record).await?;
-        open.insert(record.task.id.clone(), Live::new(record));
+        open.insert(record.key(), Live::new(record));
         Ok(())
     }
 
-    fn closed(&self, id: &str) -> Result<Record, A2AError> {
-        let id = format!("{id:.64}");
+    fn closed(&self, key: &str) -> Result<Record, A2AError> {
         let stored = self
             .store
-            .document(&format!("{CLOSED}{id}"))
+            .document(&format!("{CLOSED}{key}"))
             .map_err(internal)?;
-        serde_json::from_value(stored.ok_or_else(|| A2AError::task_not_found(&id))?)
-            .map_err(internal)
+        serde_json::from_value(
+            stored.ok_or_else(|| {
+                A2AError::task_not_found(key.split_once('/').unwrap_or_default().1)
+            })?,
+        )
+        .map_err(internal)
     }
 
-    pub(crate) async fn watch(&self, id: &str) -> Result<Watched, A2AError> {
+    pub(crate) async fn watch(&self, key: &str) -> Result<Watched, A2AError> {
         let watched = |live: &Live| Watched {
             record: live.record.clone(),
             events: live.events.subscribe(),
             ended: live.ended.clone(),
         };
-        match self.open.lock().await.get(id) {
+        match self.open.lock().await.get(key) {
             Some(live) => Ok(watched(live)),
-            None => Ok(watched(&Live::new(self.closed(id)?))),
+            None => Ok(watched(&Live::new(self.closed(key)?))),
         }
     }
 
-    pub(crate) async fn get(&self, id: &str) -> Result<Record, A2AError> {
-        Ok(self.watch(id).await?.record)
+    pub(crate) async fn get(&self, key: &str) -> Result<Record, A2AError> {
+        Ok(self.watch(key).await?.record)
     }
 
     /// Every task of one token, the oldest first.
     pub(crate) async fn of(&self, owner: &str) -> Result<Vec<Record>, A2AError> {
+        let mut records = BTreeMap::new();
         let open = self.open.lock().await;
-        let mut records = read(&self.store, CLOSED)?;
-        records.extend(open.values().map(|live| live.record.clone()));
-        records.retain(|record| record.owner == owner);
-        Ok(records)
+        let own = open.iter().filter(|(_, live)| live.record.owner == owner);
+        records.extend(own.map(|(key, live)| (key.clone(), live.record.clone())));
+        // Reading may take a while. A task that closes meanwhile is found twice, and the later one counts.
+        drop(open);
+        let closed = read(&self.store, &format!("{CLOSED}{}", key(owner, "")))?;
+        records.extend(closed.into_iter().map(|record| (record.key(), record)));
+        Ok(records.into_values().collect())
+    }
+
+    /// Deletes every task of one token, ends the work on them, and returns the approvals that they waited for.
+    pub(crate) async fn forget(&self, owner: &str) -> Result<Vec<u64>, A2AError> {
+        let mut open = self.open.lock().await;
+        let mut batch = Batch::new();
+        for place in [OPEN, CLOSED] {
+            let documents = self.store.documents(&format!("{place}{}", key(owner, "")));
+            for (name, _) in documents.map_err(internal)? {
+                batch = batch.document_gone(name);
+            }
+        }
+        if !batch.is_empty() {
+            self.store.write(batch).await.map_err(internal)?;
+        }
+        let mut approvals = Vec::new();
+        for (_, live) in open.extract_if(.., |_, live| live.record.owner == owner) {
+            live.ended.cancel();
+            approvals.extend(live.record.approvals());
+        }
+        Ok(approvals)
+    }
+
+    /// Those of `approvals` that no task waits for. Equal calls share one approval.
+    pub(crate) async fn unwanted(&self, mut approvals: Vec<u64>) -> Vec<u64> {
+        let open = self.open.lock().await;
+        approvals.retain(|id| {
+            !open
+                .values()
+                .any(|live| live.record.approvals().contains(id))
+        });
+        approvals
     }
 
     /// Changes a task durably and sends the events that `change` returns. After an error nothing has changed.
     pub(crate) async fn change(
         &self,
-        id: &str,
+        key: &str,
         change: &mut (dyn FnMut(&mut Record) -> Result<Vec<StreamResponse>, A2AError> + Send),
     ) -> Result<Record, A2AError> {
         let mut open = self.open.lock().await;
-        let mut record = match open.get(id) {
+        let mut record = match open.get(key) {
             Some(live) => live.record.clone(),
-            None => self.closed(id)?,
+            None => self.closed(key)?,
         };
         let events = change(&mut record)?;
         self.write(&record).await?;
-        if let Some(live) = open.get_mut(id) {
+        if let Some(live) = open.get_mut(key) {
             live.record = record.clone();
             for event in events {
                 let _ = live.events.send(event);
@@ -173,14 +222,14 @@ impl Tasks {
             }
         }
         if !record.is_open() {
-            open.remove(id);
+            open.remove(key);
         }
         Ok(record)
     }
 
     /// Shows a piece of the answer. It is not stored: the whole answer follows.
-    pub(crate) async fn show_text(&self, id: &str, delta: &str) {
-        if let Some(live) = self.open.lock().await.get_mut(id) {
+    pub(crate) async fn show_text(&self, key: &str, delta: &str) {
+        if let Some(live) = self.open.lock().await.get_mut(key) {
             for event in live.record.add_text(delta) {
                 let _ = live.events.send(event);
             }

@@ -251,6 +251,21 @@ async fn tasks_belong_to_their_token_and_tokens_to_their_twin() {
 }
 
 #[tokio::test]
+async fn a_revoked_token_leaves_no_task_to_the_next_one_of_its_name() {
+    let mut bench = Bench::new();
+    bench.rpc("SendMessage", saying("done")).await;
+    let mut hang = saying("hang");
+    hang["configuration"] = json!({"returnImmediately": true});
+    bench.rpc("SendMessage", hang).await;
+    bench.begun.recv().await.unwrap();
+    bench.server.forget("one").await.unwrap();
+    assert_eq!(
+        bench.rpc("ListTasks", json!({})).await["result"]["totalSize"],
+        0
+    );
+}
+
+#[tokio::test]
 async fn what_is_no_request_is_refused_with_its_code_and_starts_nothing() {
     let mut bench = Bench::new();
     let good = || request("SendMessage", saying("x"));
@@ -260,8 +275,7 @@ async fn what_is_no_request_is_refused_with_its_code_and_starts_nothing() {
         request("SendMessage", params)
     };
     let mut hooked = saying("x");
-    hooked["configuration"] =
-        json!({"taskPushNotificationConfig": {"url": "http://169.254.169.254/"}});
+    hooked["configuration"] = json!({"taskPushNotificationConfig": {"url": "http://127.0.0.1:9/"}});
     for (request, code) in [
         (
             A2aRequest {
@@ -294,6 +308,13 @@ async fn what_is_no_request_is_refused_with_its_code_and_starts_nothing() {
         (request("Nothing", json!({})), error_code::METHOD_NOT_FOUND),
         (
             request("SendMessage", json!([])),
+            error_code::INVALID_PARAMS,
+        ),
+        (
+            with(
+                "/message/parts/0",
+                json!({"text": "x", "metadata": {"a": "x".repeat(20_000)}}),
+            ),
             error_code::INVALID_PARAMS,
         ),
         (request("SendMessage", hooked), error_code::INVALID_PARAMS),

@@ -15,6 +15,8 @@ use crate::ApiError;
 pub struct A2aRequest {
     /// The name of the caller's token.
     pub caller: String,
+    /// The token may approve calls, so its web hooks may be local addresses.
+    pub may_approve: bool,
     /// The only twin that the token is for.
     pub only_twin: Option<String>,
     /// Scheme, host and port by which the caller knows this node.
@@ -53,6 +55,8 @@ pub enum A2aResponse {
 pub trait A2aServer: Send + Sync {
     /// The card of its first twin, with only the skills that every node has.
     async fn public_card(&self, origin: &str) -> Result<Value, ApiError>;
+    /// Ends and deletes the tasks of a token that was revoked, with their web hooks.
+    async fn forget(&self, caller: &str) -> Result<(), ApiError>;
     /// Answers a request. Errors of the protocol are answers.
     async fn serve(&self, request: A2aRequest) -> Result<A2aResponse, ApiError>;
 }

@@ -23,6 +23,14 @@ pub(crate) fn server(api: &Api) -> Result<&dyn A2aServer, ApiError> {
     server.ok_or_else(|| ApiError::Unavailable("this node speaks no A2A".into()))
 }
 
+/// Leaves nothing of a holder that was revoked: its name may go to somebody else.
+pub(crate) async fn forget(api: &Api, name: &str) -> Result<(), ApiError> {
+    match api.node.a2a() {
+        Some(server) => server.forget(name).await,
+        None => Ok(()),
+    }
+}
+
 fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
@@ -58,6 +66,7 @@ pub(crate) async fn serve(
     let request = A2aRequest {
         gone,
         caller: caller.grant.name.clone(),
+        may_approve: caller.may(pagi_api::access::Right::Approve),
         only_twin: caller.grant.twin_id.clone(),
         origin: origin(&api, &parts.headers),
         method: parts.method.to_string(),

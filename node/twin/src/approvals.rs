@@ -251,6 +251,22 @@ impl Mind {
         tokio::time::timeout(QUESTION_TIMEOUT, answer).await.ok()?
     }
 
+    /// Marks the calls that were under way when the node stopped as failed. For the start of a node.
+    ///
+    /// # Errors
+    /// Those of the store.
+    pub async fn fail_interrupted_calls(&self) -> Result<(), TwinError> {
+        for mut call in self.approvals()?.calls {
+            if call.state == ApprovalState::Begun {
+                call.state = ApprovalState::Failed;
+                call.result =
+                    json!("the node stopped during the call; whether it was done is not known");
+                self.store().write(settled(Batch::new(), &call)).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Waits until a call is done, has failed, is refused or has expired.
     ///
     /// # Errors

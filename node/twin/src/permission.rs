@@ -184,7 +184,7 @@ impl Mind {
         }
         if !trace.may_call(tool) {
             return Ok(Err(denied(format!(
-                "`{tool}` is not open to goals of other nodes or of schedules"
+                "`{tool}` is not open to goals of other nodes, of visitors or of schedules"
             ))));
         }
         let (call, mut wanted) = self.draft_in_goal(trace, tool, parameters);

@@ -108,15 +108,21 @@ impl Mind {
 
     /// How the calls ended that a run left waiting; `None` while one has not.
     #[must_use]
-    pub fn answered(&self, approvals: &[u64]) -> Option<(RunStatus, String)> {
+    pub fn answered(&self, approvals: &[u64], max_chars: usize) -> Option<(RunStatus, String)> {
         let (mut status, mut lines) = (RunStatus::Completed, Vec::new());
         for id in approvals {
             let call = self.approval(*id).ok()?;
             let result = words(&call.result).unwrap_or_else(|| call.result.to_string());
+            let result = match result.char_indices().nth(max_chars) {
+                Some((end, _)) => {
+                    format!("{} … (cut; `pagi approvals` has all of it)", &result[..end])
+                }
+                None => result,
+            };
             let end = match call.state {
                 ApprovalState::Waiting | ApprovalState::Begun => return None,
-                ApprovalState::Done => format!("was approved and called: {result:.500}"),
-                ApprovalState::Failed => format!("was approved, and failed: {result:.500}"),
+                ApprovalState::Done => format!("was approved and called: {result}"),
+                ApprovalState::Failed => format!("was approved, and failed: {result}"),
                 ApprovalState::Refused => "was refused".to_owned(),
                 ApprovalState::Expired => "was not approved in time".to_owned(),
             };

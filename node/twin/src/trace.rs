@@ -167,6 +167,8 @@ impl Trace {
         let guest = self.guest.as_ref();
         guest.is_none_or(|guest| guest.tools.contains(tool))
             && (tool != SCHEDULE_GOAL || self.leaves_marks() || self.origin == Origin::Visitor)
+            // Messages need the right to read, which a visitor may not have.
+            && (tool != "didcomm_get_inbox" || self.origin != Origin::Visitor)
     }
 
     /// Whether it may leave memories, a mood, lessons and schedules behind.

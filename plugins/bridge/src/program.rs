@@ -13,7 +13,7 @@ use tokio::{
 
 use crate::{
     Fault, FaultKind, Node, Tool,
-    wire::{FromBridge, Ready, Start, ToBridge, VERSION},
+    wire::{FromBridge, MAX_LINE_BYTES, Ready, Start, ToBridge, VERSION},
 };
 
 /// What a bridge gets from its node.
@@ -111,6 +111,17 @@ async fn send(line: &FromBridge) -> std::io::Result<()> {
     out.flush().await
 }
 
+fn within_limit(result: Value) -> Result<Value, Fault> {
+    if result.to_string().len() > MAX_LINE_BYTES / 2 {
+        return Err(Fault::new(
+            FaultKind::Failed,
+            "the answer is too long",
+            "ask for less at a time",
+        ));
+    }
+    Ok(result)
+}
+
 async fn start<B: Bridge>(start: Start) -> Result<B, Fault> {
     if start.version != VERSION {
         return Err(Fault::new(
@@ -152,6 +163,13 @@ async fn serve<B: Bridge>() -> std::io::Result<()> {
         touches: bridge.touches(),
     })))
     .await?;
+    // Apart from the loop: if both sides waited to write, neither would read.
+    let (answers, mut unsent) = tokio::sync::mpsc::unbounded_channel();
+    tokio::spawn(async move {
+        while let Some(answer) = unsent.recv().await
+            && send(&answer).await.is_ok()
+        {}
+    });
     let mut calls = JoinSet::new();
     let mut running = HashMap::<u64, AbortHandle>::new();
     loop {
@@ -169,7 +187,7 @@ async fn serve<B: Bridge>() -> std::io::Result<()> {
             Some(ended) = calls.join_next() => match ended {
                 Ok((id, result)) => {
                     running.remove(&id);
-                    send(&FromBridge::Answer { id, result }).await?;
+                    let _ = answers.send(FromBridge::Answer { id, result: result.and_then(within_limit) });
                 }
                 Err(error) if error.is_panic() => return Err(error.into()),
                 Err(_) => {}

@@ -71,7 +71,7 @@ fn view(name: &str, agent: &RemoteAgent) -> AddedAgent {
 fn tool_error(url: &str, error: ClientError) -> ToolError {
     match error {
         ClientError::Web(WebError::Denied(reason)) => ToolError::Denied { reason },
-        ClientError::Web(error) => ToolError::Unreachable {
+        ClientError::Web(_) | ClientError::Busy(_) => ToolError::Unreachable {
             url: url.to_owned(),
             reason: error.to_string(),
         },

@@ -24,14 +24,14 @@ def until(what, look, seconds=60):
 
 @contextlib.contextmanager
 def node():
-    """A fresh node with one twin; `url` and `token` are those of an agent that may only ask."""
+    """A fresh node with one twin; `url` and `token` are those of an agent that may have web hooks on this machine."""
     port = swarm_nodes.free_port()
     with swarm_nodes.Swarm(os.environ["PAGI"], 1) as swarm:
         one = swarm.nodes[0]
         one.control = f"127.0.0.1:{port}"
         swarm.start()
         one.url = f"http://{one.control}"
-        one.token = one.post("/tokens", {"name": "agent", "rights": ["ask"]})["token"]
+        one.token = one.post("/tokens", {"name": "agent", "rights": ["ask", "approve"]})["token"]
         yield one
 
 

@@ -77,7 +77,9 @@ async fn tokens(State(api): State<Api>) -> Json<Vec<Holder>> {
 }
 
 async fn revoke(State(api): State<Api>, Segment(name): Segment) -> Result<Json<Holder>, Failure> {
-    Ok(Json(api.holders.revoke(Kind::Token, &name).await?))
+    let holder = api.holders.revoke(Kind::Token, &name).await?;
+    crate::a2a::forget(&api, &name).await?;
+    Ok(Json(holder))
 }
 
 async fn pair(

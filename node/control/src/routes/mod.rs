@@ -166,7 +166,7 @@ pub(crate) fn build(api: Api, mut outer_guard: Guard) -> Router {
     }
     // A client may wait for its task for days, so these too are outside the time limit.
     let mut a2a = Router::new();
-    for path in crate::a2a::PATHS {
+    for path in crate::a2a::PATHS.into_iter().filter(|_| !for_phones) {
         a2a = a2a.route(
             path,
             axum::routing::any(crate::a2a::serve).layer(only(Needs::ASK)),

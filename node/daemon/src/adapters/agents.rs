@@ -126,10 +126,12 @@ impl Host for Twins {
         for id in ids {
             self.mind.await_approval(*id).await?;
         }
-        Ok(match self.mind.answered(ids).unwrap_or_default() {
-            (RunStatus::Completed, text) => (GoalStatus::Completed, text),
-            (_, text) => (GoalStatus::Failed, text),
-        })
+        Ok(
+            match self.mind.answered(ids, 64 * 1024).unwrap_or_default() {
+                (RunStatus::Completed, text) => (GoalStatus::Completed, text),
+                (_, text) => (GoalStatus::Failed, text),
+            },
+        )
     }
 
     async fn withdraw(&self, ids: &[u64]) {

@@ -106,7 +106,7 @@ impl Host for Rooms {
     }
 
     fn answered(&self, approvals: &[u64]) -> Option<(RunStatus, String)> {
-        self.mind.answered(approvals)
+        self.mind.answered(approvals, 500)
     }
 
     fn may_act(&self) -> bool {

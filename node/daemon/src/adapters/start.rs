@@ -65,6 +65,8 @@ impl Running {
         sandbox.see(gateway.clone());
         let (keeper, courier) = base.mail(&swarm, port.clone())?;
         let mind = base.mind(keys, gateway.clone(), port, courier.clone())?;
+        let settled = mind.fail_interrupted_calls().await;
+        settled.map_err(|error| cannot("the approvals", &error, RESTORE))?;
         let models = ModelRoom::open(base.identity.did(), &mind, &swarm, data_dir, config)?;
         let (work, driver) = base.work(&swarm, &mind, work_topic)?;
         let market = work::Market::new(work.clone(), hive.clone(), mind.clone());

@@ -47,6 +47,15 @@ async fn an_added_agent_is_a_tool_and_its_words_are_not_the_users() {
         .await;
     assert!(answer["text"].as_str().unwrap().contains("84"), "{answer}");
 
+    let mail = a2a(
+        &server,
+        "/a2a",
+        "SendMessage",
+        saying("Get my private DIDComm inbox messages", true),
+    )
+    .await;
+    assert_eq!(mail["task"]["status"]["state"], "TASK_STATE_FAILED");
+
     // Not even the owner's token makes an agent's order the user's.
     let task = a2a(
         &server,
@@ -100,4 +109,37 @@ async fn a_task_waits_for_a_node_that_is_off_through_a_restart_of_our_own() {
     })
     .await;
     assert!(answer.contains("42"), "{answer}");
+}
+
+#[tokio::test]
+async fn a_call_that_a_crash_cut_off_has_failed_after_the_restart() {
+    let home = Home::new();
+    let node = home.start().await;
+    node.twin().await;
+    let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", silent.local_addr().unwrap());
+    let tool = json!({"name": "ring_bell", "description": "Rings the bell", "plugin_url": url, "endpoint": "/"});
+    node.post("/register_tool", json!({"tool": tool})).await;
+    let id =
+        a2a(&node, "/a2a", "SendMessage", saying("Ring bell", true)).await["task"]["id"].take();
+    let approval = format!(
+        "/approvals/{}",
+        node.get("/approvals").await["calls"][0]["id"]
+    );
+    let yes = json!({"decision": "once"});
+    let _call = tokio::select! {
+        call = silent.accept() => call,
+        answer = node.http.post(&approval, &yes) => panic!("{answer:?}"),
+    };
+    node.kill().await;
+
+    let node = home.start().await;
+    assert_eq!(node.get("/approvals").await["calls"][0]["state"], "failed");
+    until("the task to fail", async || {
+        let task = a2a(&node, "/a2a", "GetTask", json!({"id": id})).await;
+        (task["status"]["state"] == "TASK_STATE_FAILED")
+            .then_some(())
+            .ok_or(task.to_string())
+    })
+    .await;
 }
