@@ -7,12 +7,14 @@ import hashlib
 import http.server
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
 import threading
 import time
 import urllib.error
+import urllib.parse
 import urllib.request
 import uuid
 
@@ -312,7 +314,7 @@ def with_snac(twin, snac, folder):
     run("init", text=f"127.0.0.1\n{port}\n127.0.0.1:{port}\n\n\n")
     settings = folder / "server.json"
     settings.write_text(json.dumps(json.loads(settings.read_text()) | {"protocol": "http"}))
-    run("adduser", "dan")
+    password = re.search(r"password is (\S+)", run("adduser", "dan").stdout)[1]
     spawn(snac, "httpd", folder, stdout=subprocess.DEVNULL, stderr=open(folder / "log.txt", "w"))
     dan = f"http://127.0.0.1:{port}/dan"
     soon(lambda: request(dan)[0] == 200)
@@ -322,12 +324,13 @@ def with_snac(twin, snac, folder):
     check("snac follows, and takes the Accept", soon(accepted) and dan in twin.followers())
     url = twin.tool("publish_note", text="Hello snac")["url"]
     check("snac verifies and stores a note", soon(lambda: stored("Hello snac")))
+    login = {"Authorization": "Basic " + base64.b64encode(f"dan:{password}".encode()).decode()}
+    request(f"{dan}/admin/note", urllib.parse.urlencode({"content": "Hello twin", "in_reply_to": url}), login)
+    check("a reply of snac is a message for the twin", twin.is_told(dan, "reply", "Hello twin"))
     twin.tool("update_note", url=url, text="Hello again")
     check("snac takes an update", soon(lambda: stored("Hello again")))
     twin.tool("delete_note", url=url)
     check("snac takes a delete", soon(lambda: not stored("Hello again")))
-    run("note", "dan", f"@ada@{twin.address} greetings from snac")
-    check("a mention by snac is a message for the twin", twin.is_told(dan, "mention", "greetings from snac"))
     run("unfollow", "dan", twin.id)
     check("snac stops following", soon(lambda: dan not in twin.followers()))
 

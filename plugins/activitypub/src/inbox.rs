@@ -44,6 +44,9 @@ pub enum InboxError {
     /// The actor's keys cannot be fetched now.
     #[error("the actor's key cannot be fetched; send it again later")]
     NoKey,
+    /// The actor's keys cannot be fetched at all.
+    #[error("the actor's document cannot be fetched; it must be at a public https address")]
+    UnknownActor,
     /// Our database failed.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -147,7 +150,7 @@ async fn author(
         tracing::debug!(actor, %error, "an actor's key was not fetched");
         match error.is_passing() {
             true => InboxError::NoKey,
-            false => Refusal::Forged.into(),
+            false => InboxError::UnknownActor,
         }
     })?;
     Ok(peer.ok_or(Refusal::Forged)?)

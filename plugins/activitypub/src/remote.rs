@@ -244,7 +244,8 @@ impl Remote {
                 // It may have a new key by now.
                 _ if age_s >= FETCH_AGAIN_S => {}
                 Err(true) => return Err(RemoteError::Busy),
-                _ => return Ok(None),
+                Err(false) => return Err(RemoteError::Document),
+                Ok(_) => return Ok(None),
             }
         }
         let fetched = self.fetch_actor(address, signer).await;

@@ -59,7 +59,7 @@ impl From<StoreError> for Failure {
 impl From<InboxError> for Failure {
     fn from(error: InboxError) -> Self {
         let status = match error {
-            InboxError::Refused(_) => StatusCode::UNAUTHORIZED,
+            InboxError::Refused(_) | InboxError::UnknownActor => StatusCode::UNAUTHORIZED,
             InboxError::Malformed => StatusCode::BAD_REQUEST,
             InboxError::Blocked => StatusCode::FORBIDDEN,
             InboxError::TooMuch => StatusCode::TOO_MANY_REQUESTS,

@@ -114,3 +114,37 @@ fn no_cut_or_damaged_header_panics() {
         }
     }
 }
+
+#[test]
+fn only_a_key_that_the_actor_lists_as_its_own_speaks_for_it() {
+    use ring::signature::Ed25519KeyPair;
+    use serde_json::json;
+
+    let (bob, key_id) = ("https://b.example/bob", "https://b.example/bob#key");
+    let pair = Ed25519KeyPair::from_seed_unchecked(&[3; 32]).unwrap();
+    let identity = pagi_messages::SigningIdentity::from_seed(&[3; 32]);
+    let claim = Claim {
+        key_id: key_id.into(),
+        algorithm: Some("ed25519".into()),
+        base: "text".into(),
+        signature: pair.sign(b"text").as_ref().to_vec(),
+        created_s: NOW,
+        expires_s: None,
+    };
+    let eve = "https://b.example/eve";
+    for (id, listed_as, controller, holds) in [
+        (bob, key_id, bob, true),
+        (eve, key_id, bob, false),
+        (bob, key_id, eve, false),
+        (bob, "https://b.example/bob#other", bob, false),
+    ] {
+        let document = json!({"id": id, "inbox": bob, "assertionMethod": {"id": listed_as,
+            "controller": controller, "publicKeyMultibase": identity.did().fingerprint()}});
+        let peer = crate::peer::Peer::read(bob, &document);
+        assert_eq!(
+            peer.is_some_and(|peer| peer.signed(&claim)),
+            holds,
+            "{document}"
+        );
+    }
+}
