@@ -70,11 +70,11 @@ impl Bridge for ActivityPub {
 
     fn touches(&self) -> Vec<String> {
         let Settings { origin, listen, .. } = &self.0.settings;
-        let mut touches = vec![format!("listens on {listen} for {}", origin.as_str())];
         let names = self.0.actors.iter().map(|actor| origin.handle(&actor.name));
-        touches.extend(names.map(|handle| format!("publishes as {handle}")));
-        touches.push("the servers of those who follow or write".to_owned());
-        touches
+        vec![
+            format!("the Fediverse, as {}", Vec::from_iter(names).join(" and ")),
+            format!("{listen}, where it listens for {}", origin.as_str()),
+        ]
     }
 
     async fn call(

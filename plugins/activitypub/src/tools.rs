@@ -71,7 +71,7 @@ pub fn all() -> Vec<Tool> {
         ),
         tool(
             "list_published_notes",
-            "Lists this twin's newest posts on the Fediverse, and how their delivery stands.",
+            "Lists what this twin has published, newest first, and how its delivery stands.",
             limit,
             &[],
         ),
@@ -228,8 +228,8 @@ fn followers(site: &Site, us: &Actor, limit: usize) -> Result<Value, StoreError>
         json!({"handle": follower.peer.handle, "url": follower.peer.id,
             "since": time(follower.since_s)})
     });
-    let account = site.settings.origin.handle(&us.name);
-    Ok(json!({"account": account, "count": all.len(), "followers": Vec::from_iter(newest)}))
+    let handle = site.settings.origin.handle(&us.name);
+    Ok(json!({"handle": handle, "count": all.len(), "followers": Vec::from_iter(newest)}))
 }
 
 fn notes(site: &Site, us: &Actor, limit: usize) -> Result<Value, StoreError> {
@@ -239,6 +239,6 @@ fn notes(site: &Site, us: &Actor, limit: usize) -> Result<Value, StoreError> {
         .store
         .find(&NOTES, &keys, (Order::Down, limit), shown)?;
     let notes = notes.iter().map(|(_, note)| view(site, us, note));
-    let account = site.settings.origin.handle(&us.name);
-    Ok(json!({"account": account, "notes": Vec::from_iter(notes)}))
+    let handle = site.settings.origin.handle(&us.name);
+    Ok(json!({"handle": handle, "notes": Vec::from_iter(notes)}))
 }
