@@ -273,7 +273,7 @@ def approval(twin, fedify):
     for decision, text in [("deny", "The shop is closed"), ("approve", "The garden is open")]:
         goal = spawn(*twin.command, "ask", f"Publish a note on the Fediverse: {text}",
                      stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        waiting = soon(lambda: node.get("/approvals")["calls"]) or [{}]
+        waiting = soon(lambda: twin.pagi("approvals")["calls"]) or [{}]
         stored = lambda: text in json.dumps(twin.tool("list_published_notes"))
         holds = waiting[0].get("tool") == "publish_note" and not stored() and not fedify.has("Create", text=text)
         check("a goal that wants to publish waits, and nothing is stored or sent", holds, waiting)
