@@ -88,6 +88,8 @@ pub enum Risk {
     Remembers,
     /// Writes, sends or changes something.
     Acts,
+    /// Says something in public, which cannot be taken back.
+    Publishes,
     /// Runs a script.
     RunsCode,
 }

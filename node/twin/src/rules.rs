@@ -37,12 +37,12 @@ pub(crate) fn permission(mode: Mode, rule: Option<bool>, wanted: Wanted) -> Perm
     let is_auto = mode == Mode::Auto && is_clean;
     let is_free = match wanted.risk {
         _ if rule == Some(false) => return Permission::Never,
-        Risk::Acts | Risk::RunsCode if mode == Mode::ReadOnly => return Permission::ReadOnly,
+        Risk::Acts | Risk::Publishes | Risk::RunsCode if mode == Mode::ReadOnly => return Permission::ReadOnly,
         Risk::Reads => true,
         Risk::Queries | Risk::Remembers => is_clean || wanted.is_named,
         Risk::Browses => is_auto || wanted.is_named,
         Risk::Acts => is_auto || wanted.is_ordered,
-        Risk::RunsCode => false,
+        Risk::Publishes | Risk::RunsCode => false,
     };
     if is_free || rule == Some(true) {
         Permission::Granted
@@ -180,6 +180,7 @@ mod tests {
             (Mode::Auto, None, Acts, false, true, Ask),
             (Mode::Auto, None, Queries, false, true, Ask),
             (Mode::Auto, None, RunsCode, true, false, Ask),
+            (Mode::Auto, None, Risk::Publishes, true, false, Ask),
             (Mode::Auto, Some(false), Acts, false, false, Never),
             (Mode::ReadOnly, Some(true), Acts, true, false, ReadOnly),
             (Mode::ReadOnly, None, Reads, false, true, Granted),
