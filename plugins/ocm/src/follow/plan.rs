@@ -1,0 +1,135 @@
+//! What brings a node to a playbook, and takes back what earlier ones brought. Pure.
+//!
+//! The node's own list of artifacts is the only state: ours are known by their critique.
+
+use std::collections::BTreeSet;
+
+use pagi_api::swarm::ArtifactView;
+use pagi_messages::ArtifactStatus;
+use pagi_playbook::{DocumentError, document::delta_between};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+/// Begins the critique of an artifact with a file's settings; their digest follows.
+const SETTINGS: &str = "Settings from the cluster's ConfigMap ";
+/// The critique of an artifact with one lesson. Each has its own, so that it can be taken back alone.
+const LESSON: &str = "A lesson from the cluster's ConfigMap";
+
+/// One request to the node.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Step {
+    /// Reverts an artifact. To revert a revert brings back what it took.
+    Revert(String),
+    /// `hive_push` with these parameters, for all settings.
+    Settings(Value),
+    /// `hive_push` with these parameters, for one case or bullet.
+    Lesson(Value),
+}
+
+/// The id of the one lesson in a delta.
+fn lesson_id(delta: &Value) -> Option<&str> {
+    let id = |list: &str| delta[list][0]["id"].as_str();
+    id("cases").or(id("bullets"))
+}
+
+/// The lessons that `wanted` has and `present` lacks, each as a delta.
+fn lessons(present: &Value, wanted: &Value) -> Result<Vec<Value>, DocumentError> {
+    let delta = delta_between(present, wanted)?;
+    let cases = delta.cases.iter().map(|one| json!({"cases": [one]}));
+    let bullets = delta.bullets.iter().map(|one| json!({"bullets": [one]}));
+    Ok(cases.chain(bullets).collect())
+}
+
+/// The steps from the `present` document to the `wanted` one. Settings come first, since they may be refused.
+///
+/// # Errors
+/// [`DocumentError::Learned`] for a lesson that is not well formed.
+pub fn plan(
+    wanted: &Value,
+    present: &Value,
+    artifacts: &[ArtifactView],
+) -> Result<Vec<Step>, DocumentError> {
+    let mut settings = wanted.as_object().cloned().unwrap_or_default();
+    settings.retain(|key, _| key != "learned");
+    let digest = Sha256::digest(json!(settings).to_string());
+    let critique = format!("{SETTINGS}{:.12}", hex::encode(digest));
+    let merged = || (artifacts.iter()).filter(|one| one.status == ArtifactStatus::Merged);
+
+    // An import only adds and overwrites, so the last file's settings have to go first.
+    let standing = merged().filter(|one| one.critique.starts_with(SETTINGS));
+    let (same, others): (Vec<_>, Vec<_>) = standing
+        .filter(|one| one.reverted.is_none())
+        .partition(|one| one.critique == critique);
+    let revert = |cid: &String| Step::Revert(cid.clone());
+    let mut steps: Vec<Step> = others.iter().map(|one| revert(&one.cid)).collect();
+    if same.is_empty() && !settings.is_empty() {
+        let parameters = json!({"critique": critique, "updated_playbook": settings});
+        steps.push(Step::Settings(parameters));
+    }
+
+    let all = lessons(&json!({}), wanted)?;
+    let wanted_ids: BTreeSet<_> = all.iter().map(lesson_id).collect();
+    let mut offered = BTreeSet::new();
+    for artifact in merged().filter(|one| one.critique == LESSON) {
+        let id = lesson_id(&artifact.delta);
+        offered.insert(id);
+        match (&artifact.reverted, wanted_ids.contains(&id)) {
+            (None, false) => steps.push(revert(&artifact.cid)),
+            // A lesson that was taken back cannot be offered again.
+            (Some(reverted), true) => steps.push(revert(&reverted.by)),
+            _ => {}
+        }
+    }
+    let lacking = lessons(present, wanted)?.into_iter();
+    let new = lacking.filter(|delta| !offered.contains(&lesson_id(delta)));
+    steps.extend(new.map(|delta| Step::Lesson(json!({"critique": LESSON, "delta": delta}))));
+    Ok(steps)
+}
+
+#[cfg(test)]
+mod tests {
+    use pagi_api::swarm::RevertView;
+    use pagi_playbook::Bullet;
+
+    use super::*;
+
+    fn document(top_k: u32, lessons: &[&str]) -> Value {
+        let bullets: Vec<_> = lessons.iter().map(|one| Bullet::new("s", one)).collect();
+        json!({"context_engineering": {"retrieval_top_k": top_k}, "learned": {"bullets": bullets}})
+    }
+
+    /// The artifacts that these pushes become, named by their position.
+    fn merged(steps: Vec<Step>) -> Vec<ArtifactView> {
+        let artifact = |(index, step): (usize, Step)| {
+            let (Step::Settings(pushed) | Step::Lesson(pushed)) = step else {
+                panic!("{step:?}")
+            };
+            let view = json!({"cid": index.to_string(), "author": "", "status": "merged", "base": "",
+                "critique": pushed["critique"], "delta": pushed["delta"], "ts": ""});
+            serde_json::from_value(view).unwrap()
+        };
+        steps.into_iter().enumerate().map(artifact).collect()
+    }
+
+    #[test]
+    fn only_what_a_file_brought_is_taken_back_and_it_can_return() {
+        let (own, file) = (document(5, &["own"]), document(6, &["own", "one", "two"]));
+        let mut artifacts = merged(plan(&file, &own, &[]).unwrap());
+        assert_eq!(artifacts.len(), 3);
+        assert_eq!(plan(&file, &file, &artifacts).unwrap(), []);
+        let revert = |cid: &str| Step::Revert(cid.into());
+        let no_file = plan(&json!({}), &file, &artifacts).unwrap();
+        assert_eq!(no_file, ["0", "1", "2"].map(revert));
+
+        let other = plan(&document(7, &["one"]), &file, &artifacts).unwrap();
+        assert!(matches!(other[1], Step::Settings(_)));
+        assert_eq!([&other[..1], &other[2..]].concat(), ["0", "2"].map(revert));
+
+        artifacts[2].reverted = Some(RevertView {
+            by: "undone".into(),
+            ..RevertView::default()
+        });
+        let again = plan(&file, &document(6, &["own", "one"]), &artifacts).unwrap();
+        assert_eq!(again, [revert("undone")]);
+    }
+}
