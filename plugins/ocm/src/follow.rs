@@ -16,7 +16,7 @@ use pagi_messages::ArtifactStatus;
 use pagi_playbook::{DocumentError, parse_toml, toml_form::parse_toml_bytes};
 use serde_json::{Value, json};
 
-use self::plan::{Step, plan};
+use self::plan::{Step, is_under_way, plan};
 
 /// Kubernetes swaps a link to change the file, which is found most simply by reading it again.
 const READ_EVERY: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ const READY: &str = "playbook.ready";
 #[derive(Debug, thiserror::Error)]
 enum NotTaken {
     /// Only another file helps.
-    #[error("the playbook is refused: {0}; correct it and deploy it again")]
+    #[error("the playbook is refused, so correct it and deploy it again: {0}")]
     Refused(String),
     /// It is tried again.
     #[error("waiting: {0}")]
@@ -146,27 +146,37 @@ async fn bring(node: &Node, wanted: &Value) -> Result<String, NotTaken> {
     let twin = twins.iter().find(|twin| twin.state["status"] == "active");
     let twin = twin.ok_or_else(|| NotTaken::Later("no twin yet to sign with".into()))?;
     let artifacts: Vec<ArtifactView> = node.get("/artifacts?limit=1000").await?;
+    if artifacts.iter().any(is_under_way) {
+        return Err(NotTaken::Later("the last offer is not judged yet".into()));
+    }
     let present: PlaybookView = node.get("/playbook").await?;
+    let mut lessons = Vec::new();
     for step in plan(wanted, &parse_toml(&present.toml)?, &artifacts)? {
         match step {
             Step::Revert(cid) => {
                 let body = json!({"cids": [cid], "reason": "the cluster's ConfigMap changed"});
                 node.post::<Value>("/playbook/revert", &body).await?;
             }
-            Step::Settings(parameters) => push(node, twin, parameters).await?,
-            Step::Lesson(parameters) => match push(node, twin, parameters).await {
-                // The node works without a lesson, as it does without any other that its gates refuse.
-                Err(NotTaken::Refused(why)) => eprintln!("a lesson is left out: {why}"),
-                other => other?,
-            },
+            Step::Settings(parameters) => merged(node, push(node, twin, parameters).await).await?,
+            // The node merges many at once, so all are offered before any is waited for.
+            Step::Lesson(parameters) => lessons.push(push(node, twin, parameters).await),
+        }
+    }
+    for pushed in lessons {
+        match merged(node, pushed).await {
+            // The node works without a lesson, as it does without any other that its gates refuse.
+            Err(NotTaken::Refused(why)) => eprintln!("a lesson is left out: {why}"),
+            other => other?,
         }
     }
     let now: PlaybookView = node.get("/playbook").await?;
     Ok(format!("the playbook is taken, as revision {}", now.head))
 }
 
-/// Offers an artifact, and waits until it is merged.
-async fn push(node: &Node, twin: &Twin, mut parameters: Value) -> Result<(), NotTaken> {
+/// The CID of an artifact that was offered; `None` where it would change nothing.
+type Pushed = Result<Option<String>, NotTaken>;
+
+async fn push(node: &Node, twin: &Twin, mut parameters: Value) -> Pushed {
     parameters["twin_id"] = json!(twin.twin_id);
     let body = json!({"parameters": parameters});
     let pushed: Value = match node.post("/execute/hive_push", &body).await {
@@ -176,14 +186,19 @@ async fn push(node: &Node, twin: &Twin, mut parameters: Value) -> Result<(), Not
         }
         other => other?,
     };
-    let Some(cid) = pushed["cid"].as_str() else {
+    Ok(pushed["cid"].as_str().map(str::to_owned))
+}
+
+/// Waits until what was offered is merged.
+async fn merged(node: &Node, pushed: Pushed) -> Result<(), NotTaken> {
+    let Some(cid) = pushed? else {
         return Ok(());
     };
     loop {
         let artifact: ArtifactView = node.get(&format!("/artifacts/{cid}")).await?;
         match artifact.status {
             ArtifactStatus::Merged => return Ok(()),
-            ArtifactStatus::Pending => tokio::time::sleep(Duration::from_millis(50)).await,
+            ArtifactStatus::Pending => tokio::time::sleep(Duration::from_millis(200)).await,
             // `review = "manual"` is the word of the node's owner, and goes before the hub's.
             ArtifactStatus::Review | ArtifactStatus::Ignored | ArtifactStatus::Rejected => {
                 let status = artifact.status.as_str();

@@ -101,7 +101,10 @@ fn reading() -> [Tool; 2] {
 }
 
 fn writing() -> [Tool; 3] {
-    let time = |default: u32, description: &str| json!({"type": "integer", "minimum": 1, "maximum": DAY_S, "default": default, "description": description});
+    let time = |default: u32, description: &str| {
+        json!({"type": "integer", "minimum": 1, "maximum": DAY_S, "default": default,
+            "description": description})
+    };
     let deploy = tool(
         "deploy_playbook",
         "Deploys this node's playbook to clusters: a tenth first, then the rest, and back if health falls",

@@ -26,6 +26,12 @@ pub enum Step {
     Lesson(Value),
 }
 
+/// Whether an artifact is ours and still to be judged. No plan holds until it is.
+pub fn is_under_way(artifact: &ArtifactView) -> bool {
+    let ours = artifact.critique == LESSON || artifact.critique.starts_with(SETTINGS);
+    ours && artifact.status == ArtifactStatus::Pending
+}
+
 /// The id of the one lesson in a delta.
 fn lesson_id(delta: &Value) -> Option<&str> {
     let id = |list: &str| delta[list][0]["id"].as_str();
@@ -94,7 +100,7 @@ mod tests {
     use super::*;
 
     fn document(top_k: u32, lessons: &[&str]) -> Value {
-        let bullets: Vec<_> = lessons.iter().map(|one| Bullet::new("s", one)).collect();
+        let bullets: Vec<_> = lessons.iter().map(|one| Bullet::new("s", *one)).collect();
         json!({"context_engineering": {"retrieval_top_k": top_k}, "learned": {"bullets": bullets}})
     }
 
