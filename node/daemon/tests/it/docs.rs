@@ -152,6 +152,7 @@ macro_rules! every_command_runs {
 every_command_runs! {
     readme: "README.md",
     guide_api: "docs/guide/api.md",
+    guide_chat: "docs/guide/chat.md",
     guide_credentials: "docs/guide/credentials.md",
     guide_files: "docs/guide/files.md",
     guide_messages: "docs/guide/messages.md",
