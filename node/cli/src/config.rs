@@ -84,9 +84,11 @@ pub const TEMPLATE: &str = r#"# Settings of this pagi node. Every line shows a d
 # canary_nodes = 30                                # smaller swarms try nothing: the gates alone decide
 
 [hive.git]
-# remote = ""                                      # a Git repository that hive_pull and hive_push mirror to
+# remote = ""                                      # a Git repository that hive_pull and hive_push mirror to; what people merge there is offered to the swarm
 # branch = "main"                                  # its branch for playbook.toml
 # program = "git"                                  # the git to run
+# fetch_seconds = 300                              # how often that branch is read; 0: only at hive_pull
+# branch_each_lesson = false                       # every lesson gets a branch, not only those of hive_push
 
 [mailbox]
 # offer = false                                    # keep letters for twins of others that are away; unless set, `pagi bootstrap` does

@@ -2,43 +2,34 @@
 //!
 //! The layout is the earlier prototype's: `playbook.toml` on the main branch, and for each artifact a
 //! branch `swarm/improvement/{timestamp}-{uuid}` with `hive_artifacts/{uuid}.toml` and the playbook as
-//! it would be. Off unless `[hive.git] remote` is set. It goes one way: what is merged on the forge
-//! changes nothing here (`pagi artifact approve` does). A worker runs the `git` program one job at a
-//! time; the tools only queue, so a slow or missing forge holds nothing up. How each job ended is in the
-//! audit log.
+//! it would be. Off unless `[hive.git] remote` is set. What people change on the main branch is offered
+//! as an artifact, and the playbook is written there again only when that change is adopted. A worker
+//! runs the `git` program one job at a time; the tools only queue, so a slow or missing forge holds
+//! nothing up. How each job ended is in the audit log.
 
-use std::{
-    io::ErrorKind,
-    path::{Path, PathBuf},
-    process::Stdio,
-    time::Duration,
-};
+mod change;
+mod copy;
+mod intake;
+mod worker;
+
+use std::path::{Path, PathBuf};
 
 use cid::Cid;
-use pagi_api::now_text;
-use pagi_playbook::{Artifact, State, to_toml};
-use pagi_store::{AuditRecord, Store};
+use pagi_messages::Verified;
+use pagi_playbook::{Artifact, Merged, to_toml};
+use pagi_store::{Store, StoreError};
 use serde::Deserialize;
-use serde_json::{Value, json};
-use tokio::{process::Command, sync::mpsc};
+use serde_json::json;
+use tokio::sync::mpsc;
 use uuid::Uuid;
 
+use self::{copy::Copy, worker::Worker};
+use crate::{Hive, HiveError};
+
+/// The `twin_id` of artifacts that bring a person's change from the forge. The node signs them.
+pub(crate) const FORGE: &str = "forge";
 /// Jobs that wait at the most.
 const WAITING: usize = 64;
-/// Time for one call of `git`.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// What a `git` that is killed leaves behind, and none runs beside.
-const LOCKS: [&str; 5] = [
-    "index.lock",
-    "config.lock",
-    "HEAD.lock",
-    "packed-refs.lock",
-    "refs/remotes/origin/pagi-main.lock",
-];
-/// The trailer of commits that brought a playbook, by which the next one knows that nothing of others is lost.
-const TRAILER: &str = "Pagi-Revision";
-/// A push that somebody was faster than is tried so often.
-const TRIES: usize = 3;
 
 /// `[hive.git]`.
 #[derive(Clone, Debug, Deserialize)]
@@ -50,6 +41,10 @@ pub struct GitSection {
     pub branch: String,
     /// The program.
     pub program: PathBuf,
+    /// Seconds between two looks at the main branch. 0: only `hive_pull` looks.
+    pub fetch_seconds: u32,
+    /// Every lesson gets a branch, not only those of `hive_push`.
+    pub branch_each_lesson: bool,
 }
 
 impl Default for GitSection {
@@ -58,6 +53,8 @@ impl Default for GitSection {
             remote: String::new(),
             branch: "main".into(),
             program: "git".into(),
+            fetch_seconds: 300,
+            branch_each_lesson: false,
         }
     }
 }
@@ -89,12 +86,21 @@ pub enum GitError {
         "the main branch has this artifact and its playbook already: there is nothing to commit"
     )]
     NothingNew,
-    /// Somebody else changed the playbook there.
+    /// A person changed the playbook there, and that change is not adopted.
+    #[error("the playbook on the main branch was changed there and is left as it is: {0}")]
+    NotAdopted(String),
+    /// Another node wrote a playbook that this one does not have.
     #[error(
-        "the playbook on the main branch was changed there ({0}) and is left as it is: `pagi playbook \
-         import` offers that change to the swarm; revert it there to have the playbook written again"
+        "the main branch has the revision {0}, which this node does not know: wait until it has caught \
+         up, or name another [hive.git] branch if that is another swarm's"
     )]
-    Reviewed(String),
+    Behind(Cid),
+    /// The hive failed.
+    #[error(transparent)]
+    Hive(#[from] HiveError),
+    /// The store failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
     /// Git keeps a branch as a file, and those below it in a folder of the same name.
     #[error(
         "the repository has a branch `{0}`, so there can be none below `{0}/`: rename that branch"
@@ -118,18 +124,42 @@ pub enum GitError {
 
 /// One thing to bring to the repository.
 enum Job {
-    Playbook {
-        head: Cid,
-        toml: String,
-    },
-    Artifact {
-        branch: String,
-        uuid: Uuid,
-        cid: Cid,
-        artifact: String,
-        playbook: String,
-        critique: String,
-    },
+    /// The playbook, asked for when it had this head.
+    Playbook(Cid),
+    Lesson(Box<Lesson>),
+}
+
+/// An artifact as its branch shows it.
+struct Lesson {
+    branch: String,
+    uuid: Uuid,
+    title: String,
+    /// The text of its file.
+    toml: String,
+    merged: Merged,
+}
+
+impl Lesson {
+    fn new(cid: Cid, signed: &Verified<Artifact>) -> Self {
+        let artifact = signed.body();
+        let uuid = artifact.nonce.parse().unwrap_or_else(|_| Uuid::new_v4());
+        let document = json!({
+            "cid": cid.to_string(), "author": signed.author(), "twin_id": artifact.twin_id,
+            "base": artifact.base.to_string(), "timestamp": artifact.timestamp,
+            "critique": artifact.critique, "delta": artifact.delta, "evidence": artifact.evidence,
+        });
+        Self {
+            branch: format!("swarm/improvement/{}-{uuid}", stamp(artifact.timestamp)),
+            uuid,
+            title: short(&artifact.critique, 72),
+            toml: to_toml(&document),
+            merged: Merged {
+                artifact: cid,
+                author: signed.author().clone(),
+                delta: artifact.delta.clone(),
+            },
+        }
+    }
 }
 
 /// Takes jobs.
@@ -147,6 +177,7 @@ impl Bridge {
         section: &GitSection,
         data_dir: &Path,
         store: Store,
+        hive: Hive,
     ) -> Result<Option<(Self, impl Future<Output = ()> + Send + use<>)>, GitError> {
         let remote = section.remote.trim();
         if remote.is_empty() {
@@ -160,86 +191,44 @@ impl Bridge {
             let why = "branch: give a branch's name, such as \"main\"";
             return Err(GitError::Settings(why.into()));
         }
-        let (queue, mut jobs) = mpsc::channel::<Job>(WAITING);
+        let (queue, jobs) = mpsc::channel::<Job>(WAITING);
         let copy = Copy {
             program: section.program.clone(),
             remote: remote.to_owned(),
             branch: section.branch.clone(),
             dir: data_dir.join("git"),
         };
-        let worker = async move {
-            while let Some(job) = jobs.recv().await {
-                let (subject, detail) = job.words(&copy.branch);
-                let (verdict, detail) = match copy.run(&job).await {
-                    Ok(()) => ("accepted", detail),
-                    Err(error) => {
-                        tracing::warn!(%error, "the Git repository was not brought up to date");
-                        let mut detail = detail;
-                        detail["error"] = json!(error.to_string());
-                        ("failed", detail)
-                    }
-                };
-                let record = AuditRecord::new(now_text(), "hive", "git_mirrored", verdict)
-                    .about(subject)
-                    .with_detail(detail);
-                if let Err(error) = store.append_audit(record).await {
-                    tracing::error!(%error, "the audit log cannot be written");
-                }
-            }
-        };
-        Ok(Some((Self { queue }, worker)))
+        let worker = Worker { copy, store, hive };
+        Ok(Some((Self { queue }, worker.run(section.clone(), jobs))))
     }
 
-    /// Queues the playbook for the main branch.
+    /// Queues the playbook for the main branch; `head` names the job in the audit log. What people changed
+    /// there is taken in first.
     ///
     /// # Errors
     /// [`GitError::Busy`].
-    pub fn playbook(&self, head: Cid, state: &State) -> Result<(), GitError> {
-        let toml = state.to_toml();
-        let job = Job::Playbook { head, toml };
+    pub fn playbook(&self, head: Cid) -> Result<(), GitError> {
+        let job = Job::Playbook(head);
         self.queue.try_send(job).map_err(|_| GitError::Busy)
     }
 
-    /// Queues an artifact for a branch of its own, and `candidate`, the playbook as it would be.
-    /// Returns the branch.
+    /// Queues an artifact for a branch of its own, with the playbook as it would be. Returns the branch.
     ///
     /// # Errors
     /// [`GitError::Busy`].
-    pub fn artifact(
-        &self,
-        cid: Cid,
-        author: &str,
-        artifact: &Artifact,
-        candidate: &State,
-    ) -> Result<String, GitError> {
-        let uuid = artifact.nonce.parse().unwrap_or_else(|_| Uuid::new_v4());
-        let time: String = stamp(artifact.timestamp);
-        let branch = format!("swarm/improvement/{time}-{uuid}");
-        let document = json!({
-            "cid": cid.to_string(), "author": author, "twin_id": artifact.twin_id,
-            "base": artifact.base.to_string(), "timestamp": artifact.timestamp,
-            "critique": artifact.critique, "delta": artifact.delta, "evidence": artifact.evidence,
-        });
-        let job = Job::Artifact {
-            branch: branch.clone(),
-            uuid,
-            cid,
-            artifact: to_toml(&document),
-            playbook: candidate.to_toml(),
-            critique: artifact.critique.clone(),
-        };
+    pub fn artifact(&self, cid: Cid, artifact: &Verified<Artifact>) -> Result<String, GitError> {
+        let lesson = Box::new(Lesson::new(cid, artifact));
+        let branch = lesson.branch.clone();
+        let job = Job::Lesson(lesson);
         self.queue.try_send(job).map_err(|_| GitError::Busy)?;
         Ok(branch)
     }
 }
 
-impl Job {
-    fn words(&self, main: &str) -> (String, Value) {
-        match self {
-            Self::Playbook { head, .. } => (head.to_string(), json!({"branch": main})),
-            Self::Artifact { cid, branch, .. } => (cid.to_string(), json!({"branch": branch})),
-        }
-    }
+/// The first line of `text`, at most so many characters of it.
+fn short(text: &str, most: usize) -> String {
+    let line = text.lines().next().unwrap_or_default().chars();
+    line.filter(|c| !c.is_control()).take(most).collect()
 }
 
 /// `20261124T131500Z`: what a branch's name may hold of a time.
@@ -266,282 +255,6 @@ fn is_branch(name: &str) -> bool {
         && !name.contains("..")
         && !name.contains("//")
         && !name.ends_with(".lock")
-}
-
-/// The node's working copy.
-struct Copy {
-    program: PathBuf,
-    remote: String,
-    branch: String,
-    dir: PathBuf,
-}
-
-impl Copy {
-    async fn run(&self, job: &Job) -> Result<(), GitError> {
-        self.prepare().await?;
-        match job {
-            Job::Playbook { head, toml } => {
-                let mut last = Ok(());
-                for _ in 0..TRIES {
-                    self.start_from_main(&self.branch).await?;
-                    self.leave_to_others().await?;
-                    self.write("playbook.toml", toml).await?;
-                    let message = format!("Playbook {head}\n\n{TRAILER}: {head}");
-                    if !self.commit(&message).await? {
-                        return Ok(());
-                    }
-                    last = self.push(&self.branch).await;
-                    if last.is_ok() {
-                        break;
-                    }
-                }
-                last
-            }
-            Job::Artifact {
-                branch,
-                uuid,
-                cid,
-                artifact,
-                playbook,
-                critique,
-            } => {
-                self.start_from_main(branch).await?;
-                self.write("playbook.toml", playbook).await?;
-                let file = format!("hive_artifacts/{uuid}.toml");
-                self.write(&file, artifact).await?;
-                let title: String = critique
-                    .lines()
-                    .next()
-                    .unwrap_or("")
-                    .chars()
-                    .take(72)
-                    .collect();
-                if !self.commit(&format!("{title}\n\nArtifact {cid}")).await? {
-                    return Err(GitError::NothingNew);
-                }
-                self.push(branch).await
-            }
-        }
-    }
-
-    /// A working copy with the newest main branch of the remote, if it has one.
-    async fn prepare(&self) -> Result<(), GitError> {
-        let made = tokio::fs::create_dir_all(&self.dir).await;
-        made.map_err(|cause| self.file(&self.dir, cause))?;
-        // Left behind by a `git` that was killed. There is one job at a time, so none runs now.
-        let branch = format!("refs/heads/{}.lock", self.branch);
-        for lock in LOCKS.into_iter().chain([&branch[..]]) {
-            let lock = self.dir.join(".git").join(lock);
-            match tokio::fs::remove_file(&lock).await {
-                Err(cause) if cause.kind() != ErrorKind::NotFound => {
-                    return Err(self.file(&lock, cause));
-                }
-                _ => {}
-            }
-        }
-        self.git(&["init", "--quiet"]).await?;
-        self.git(&["config", "remote.origin.url", &self.remote])
-            .await?;
-        if !self.remote_has(&self.branch).await? {
-            // What an earlier remote had is not this one's.
-            let _ = self
-                .git(&["update-ref", "-d", "refs/remotes/origin/pagi-main"])
-                .await;
-            return Ok(());
-        }
-        let refs = format!("+refs/heads/{}:refs/remotes/origin/pagi-main", self.branch);
-        self.git(&["fetch", "--quiet", "--no-tags", "origin", &refs])
-            .await?;
-        Ok(())
-    }
-
-    async fn remote_has(&self, branch: &str) -> Result<bool, GitError> {
-        let name = format!("refs/heads/{branch}");
-        let heads = self.git(&["ls-remote", "--heads", "origin", &name]).await?;
-        // Git also finds names that end so.
-        let mut names = heads.lines().filter_map(|line| line.split('\t').nth(1));
-        Ok(names.any(|found| found == name))
-    }
-
-    /// Checks the remote's main branch out as `branch`, or an empty one where it has none.
-    async fn start_from_main(&self, branch: &str) -> Result<(), GitError> {
-        let main = "refs/remotes/origin/pagi-main";
-        if branch == self.branch {
-            self.prepare().await?;
-        }
-        let there = self.git(&["rev-parse", "--verify", "--quiet", main]).await;
-        // Whatever the last job left is of no use.
-        let name = format!("refs/heads/{branch}");
-        self.git(&["symbolic-ref", "HEAD", &name]).await?;
-        match there {
-            Ok(_) => {
-                self.git(&["update-ref", &name, main]).await?;
-                self.git(&["reset", "--quiet", "--hard"]).await?;
-            }
-            Err(GitError::Git { .. }) => {
-                let _ = self.git(&["update-ref", "-d", &name]).await;
-                self.git(&["read-tree", "--empty"]).await?;
-            }
-            Err(error) => return Err(error),
-        }
-        self.git(&["clean", "--quiet", "-d", "--force", "-x"])
-            .await?;
-        Ok(())
-    }
-
-    /// Fails where the playbook that is checked out is not the one this bridge, or another node's, wrote.
-    async fn leave_to_others(&self) -> Result<(), GitError> {
-        // There is no commit yet in an empty repository.
-        if self
-            .git(&["rev-parse", "--verify", "--quiet", "HEAD"])
-            .await
-            .is_err()
-        {
-            return Ok(());
-        }
-        let format = format!("--format=%h %an%n%(trailers:key={TRAILER},valueonly)");
-        let last = self
-            .git(&["log", "-1", &format, "--", "playbook.toml"])
-            .await?;
-        let mut lines = last.lines().filter(|line| !line.is_empty());
-        match (lines.next(), lines.next()) {
-            (Some(commit), None) => Err(GitError::Reviewed(commit.to_owned())),
-            _ => Ok(()),
-        }
-    }
-
-    /// Writes a file. Who may write to the repository could have put a link in its place, or in that of its
-    /// folder, that leads anywhere.
-    async fn write(&self, name: &str, text: &str) -> Result<(), GitError> {
-        let path = self.dir.join(name);
-        let mut at = self.dir.clone();
-        for part in Path::new(name) {
-            at.push(part);
-            let removed = match tokio::fs::symlink_metadata(&at).await {
-                Ok(found) if found.is_dir() && at == path => tokio::fs::remove_dir_all(&at).await,
-                Ok(found) if !found.is_dir() => tokio::fs::remove_file(&at).await,
-                _ => Ok(()),
-            };
-            removed.map_err(|cause| self.file(&at, cause))?;
-        }
-        if let Some(folder) = path.parent() {
-            let made = tokio::fs::create_dir_all(folder).await;
-            made.map_err(|cause| self.file(folder, cause))?;
-        }
-        let written = tokio::fs::write(&path, text).await;
-        written.map_err(|cause| self.file(&path, cause))
-    }
-
-    /// Commits what was written. Returns whether anything differs.
-    async fn commit(&self, message: &str) -> Result<bool, GitError> {
-        // Nothing is there but what the repository has and what was written: none of it is to be ignored.
-        self.git(&["add", "--all", "--force", "."]).await?;
-        if self
-            .git(&["status", "--porcelain"])
-            .await?
-            .trim()
-            .is_empty()
-        {
-            return Ok(false);
-        }
-        self.git(&["commit", "--quiet", "--no-verify", "-m", message])
-            .await?;
-        Ok(true)
-    }
-
-    async fn push(&self, branch: &str) -> Result<(), GitError> {
-        let refs = format!("HEAD:refs/heads/{branch}");
-        let pushed = self
-            .git(&["push", "--quiet", "--no-verify", "origin", &refs])
-            .await;
-        if let Err(GitError::Git { .. }) = pushed {
-            for (end, _) in branch.match_indices('/') {
-                let above = branch.get(..end).unwrap_or_default();
-                if self.remote_has(above).await? {
-                    return Err(GitError::InTheWay(above.to_owned()));
-                }
-            }
-        }
-        pushed.map(drop)
-    }
-
-    /// Runs `git`; what it printed.
-    async fn git(&self, args: &[&str]) -> Result<String, GitError> {
-        let what = args.first().copied().unwrap_or_default().to_owned();
-        let settings = [
-            "core.hooksPath=/dev/null",
-            "commit.gpgSign=false",
-            "protocol.ext.allow=never",
-            "core.autocrlf=false",
-            "user.name=pagi",
-            "user.email=pagi@localhost",
-            "gc.auto=0",
-        ];
-        let mut command = Command::new(&self.program);
-        // Its hooks and helpers have no business with the node's secrets.
-        let secrets = std::env::vars_os().filter(|(name, _)| {
-            let name = name.to_string_lossy();
-            name.starts_with("PAGI_") || name.starts_with("OPENAI_")
-        });
-        for (name, _) in secrets {
-            command.env_remove(name);
-        }
-        command
-            .args(settings.iter().flat_map(|setting| ["-c", setting]))
-            .args(args)
-            .current_dir(&self.dir)
-            // Not the repository that somebody started the node in.
-            .env_remove("GIT_DIR")
-            .env_remove("GIT_WORK_TREE")
-            .env_remove("GIT_INDEX_FILE")
-            .env(
-                "GIT_CEILING_DIRECTORIES",
-                self.dir.parent().unwrap_or(&self.dir),
-            )
-            .env("GIT_TERMINAL_PROMPT", "0")
-            .env("GIT_SSH_COMMAND", "ssh -oBatchMode=yes")
-            .stdin(Stdio::null())
-            .kill_on_drop(true);
-        let output = match tokio::time::timeout(PATIENCE, command.output()).await {
-            Err(_) => return Err(GitError::Slow(what)),
-            Ok(Err(cause)) => {
-                let program = self.program.display().to_string();
-                return Err(GitError::NoGit { program, cause });
-            }
-            Ok(Ok(output)) => output,
-        };
-        if output.status.success() {
-            return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
-        }
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        let line = said.lines().rfind(|line| !line.trim().is_empty());
-        let said = line.unwrap_or("it gave no reason").to_owned();
-        Err(GitError::Git {
-            what,
-            said: without_password(&said, &self.remote),
-        })
-    }
-
-    fn file(&self, path: &Path, cause: std::io::Error) -> GitError {
-        GitError::File {
-            path: path.to_owned(),
-            cause,
-        }
-    }
-}
-
-/// `text` without what the remote's URL holds before its host.
-fn without_password(text: &str, remote: &str) -> String {
-    let login = remote
-        .split_once("://")
-        .and_then(|(_, rest)| rest.split('/').next())
-        .and_then(|host| host.rsplit_once('@'))
-        .map(|(login, _)| login);
-    let text = match login {
-        Some(login) if !login.is_empty() => text.replace(login, "…"),
-        _ => text.to_owned(),
-    };
-    text.chars().take(500).collect()
 }
 
 #[cfg(test)]

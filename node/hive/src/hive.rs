@@ -267,6 +267,12 @@ impl Hive {
         .await
     }
 
+    /// As [`Hive::publish`], for an artifact that the node signs with its own key.
+    pub(crate) async fn publish_own(&self, artifact: Artifact) -> Result<Cid, HiveError> {
+        self.publish(Verified::sign(&self.inner.identity, artifact)?)
+            .await
+    }
+
     /// As MO, takes merged artifacts back, up to 10,000 of them in one revision. Returns the artifact
     /// that says so, or the first of them.
     ///

@@ -6,7 +6,7 @@
 //! with its certificate and artifacts, checks the whole ([`bundle`]) and adopts it atomically.
 //!
 //! A stored history is checked as a whole in [`checkup`]. What a person decides comes in by [`review`], and
-//! what a Git forge shows of it goes out by [`git`].
+//! a Git forge is written and read by [`git`].
 //!
 //! Which histories are believed is decided in [`head_trust`], what may be merged in [`gates`], who has a
 //! voice in [`authors`], and what is

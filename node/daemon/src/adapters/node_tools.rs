@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use pagi_api::{now_ms, twins::AppendMemory};
 use pagi_hive::{Hive, git::Bridge};
 use pagi_messages::{Did, SigningIdentity, Verified, to_dag_cbor};
-use pagi_playbook::{Artifact, Bullet, Delta, Evidence, Merged, document, parse_toml, update};
+use pagi_playbook::{Artifact, Bullet, Delta, Evidence, document, parse_toml, update};
 use pagi_plugin_host::{Annotations, Caller, NativeTool, ToolError, ToolSpec};
 use pagi_twin::Mind;
 use serde::{Deserialize, de::DeserializeOwned};
@@ -343,9 +343,7 @@ fn hive_pull(hive: Hive, git: Option<Bridge>) -> Native {
             let (hive, git) = (hive.clone(), git.clone());
             async move {
                 let snapshot = hive.playbook();
-                if let Some(Err(error)) =
-                    git.map(|git| git.playbook(snapshot.head, &snapshot.state))
-                {
+                if let Some(Err(error)) = git.map(|git| git.playbook(snapshot.head)) {
                     tracing::warn!(%error, "the playbook was not queued for Git");
                 }
                 let text = format!(
@@ -433,15 +431,8 @@ fn hive_push(mind: Mind, hive: Hive, git: Option<Bridge>) -> Native {
                 let cid = hive.publish(signed.clone()).await.map_err(failed)?;
                 let mut told = json!({"cid": cid.to_string(), "status": "pending"});
                 if let Some(git) = git {
-                    let merged = Merged {
-                        artifact: cid,
-                        author: signed.author().clone(),
-                        delta: signed.body().delta.clone(),
-                    };
-                    let candidate = snapshot.state.preview(vec![merged]);
-                    let author = signed.author().to_string();
                     // It is published whatever becomes of its branch.
-                    match git.artifact(cid, &author, signed.body(), &candidate) {
+                    match git.artifact(cid, &signed) {
                         Ok(branch) => told["git_branch"] = json!(branch),
                         Err(error) => told["git_error"] = json!(error.to_string()),
                     }

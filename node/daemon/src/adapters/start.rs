@@ -77,7 +77,7 @@ impl Running {
             keepers: config.keepers()?,
             wake: Default::default(),
         });
-        let (git, mirror) = base.git()?.unzip();
+        let (git, mirror) = base.git(&hive)?.unzip();
         let files = content::ContentNode::new(swarm.clone(), hive.clone(), base.store.clone());
         node_tools::register(
             &gateway,
@@ -467,8 +467,12 @@ impl<'a> Base<'a> {
         Ok(board)
     }
 
-    fn git(&self) -> Result<Option<(Bridge, impl Future<Output = ()> + Send + use<>)>, CliError> {
-        Bridge::open(&self.config.hive.git, self.data_dir, self.store.clone()).map_err(|error| {
+    fn git(
+        &self,
+        hive: &Hive,
+    ) -> Result<Option<(Bridge, impl Future<Output = ()> + Send + use<>)>, CliError> {
+        let (store, hive) = (self.store.clone(), hive.clone());
+        Bridge::open(&self.config.hive.git, self.data_dir, store, hive).map_err(|error| {
             cannot(
                 "the Git bridge",
                 &error,

@@ -1,4 +1,9 @@
-use super::*;
+use tokio::process::Command;
+
+use super::{
+    copy::{LOCKS, without_password},
+    *,
+};
 
 #[test]
 fn branches_and_times_are_names_git_takes() {
@@ -20,15 +25,27 @@ async fn git(dir: &Path, args: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-fn offered(branch: &str, artifact: &str) -> Job {
-    Job::Artifact {
+async fn offer(copy: &Copy, branch: &str, artifact: &str) -> Result<(), GitError> {
+    let lesson = Lesson {
         branch: branch.into(),
         uuid: Uuid::nil(),
-        cid: pagi_messages::cid_of(b"x"),
-        artifact: artifact.into(),
-        playbook: "as it would be".into(),
-        critique: "why".into(),
-    }
+        title: "why".into(),
+        toml: artifact.into(),
+        merged: Merged {
+            artifact: pagi_messages::cid_of(b"x"),
+            author: pagi_messages::SigningIdentity::from_seed(&[1; 32])
+                .did()
+                .clone(),
+            delta: Default::default(),
+        },
+    };
+    copy.prepare().await?;
+    copy.put_lesson(&lesson, "as it would be").await
+}
+
+async fn write(copy: &Copy, toml: &str) -> Result<(), GitError> {
+    copy.prepare().await?;
+    copy.put_playbook(pagi_messages::cid_of(b"x"), toml).await
 }
 
 #[tokio::test]
@@ -46,37 +63,37 @@ async fn what_else_is_in_the_repository_is_no_hindrance_or_is_told() {
         branch: "main".into(),
         dir: root.path().join("copy"),
     };
-    let playbook = |toml: &str| Job::Playbook {
-        head: pagi_messages::cid_of(b"x"),
-        toml: toml.into(),
-    };
-    copy.run(&playbook("old")).await.unwrap();
+    write(&copy, "old").await.unwrap();
     // A branch whose name only ends like that of the main one.
     git(&remote, &["branch", "--move", "main", "release/main"]).await;
-    copy.run(&playbook("new")).await.unwrap();
+    write(&copy, "new").await.unwrap();
     assert_eq!(git(&remote, &["show", "main:playbook.toml"]).await, "new");
 
     // The files are ignored, by the repository or by the machine.
     let exclude = copy.dir.join(".git/info/exclude");
     std::fs::create_dir_all(exclude.parent().unwrap()).unwrap();
     std::fs::write(exclude, "*.toml\n").unwrap();
-    copy.run(&offered("one", "an artifact")).await.unwrap();
+    offer(&copy, "one", "an artifact").await.unwrap();
     let file = format!("one:hive_artifacts/{}.toml", Uuid::nil());
     assert_eq!(git(&remote, &["show", &file]).await, "an artifact");
 
     // Merged on the forge, there is nothing left to show.
     git(&remote, &["branch", "--force", "main", "one"]).await;
-    let again = copy.run(&offered("two", "an artifact")).await;
+    let again = offer(&copy, "two", "an artifact").await;
     assert!(matches!(again, Err(GitError::NothingNew)), "{again:?}");
 
-    // What was merged there is not written over.
-    let over = copy.run(&playbook("newer")).await;
-    assert!(matches!(over, Err(GitError::Reviewed(_))), "{over:?}");
+    // What was merged there since the last fetch is not written over.
+    offer(&copy, "three", "a third").await.unwrap();
+    git(&remote, &["branch", "--force", "main", "three"]).await;
+    let over = copy
+        .put_playbook(pagi_messages::cid_of(b"x"), "newer")
+        .await;
+    assert!(matches!(over, Err(GitError::Git { .. })), "{over:?}");
     let kept = git(&remote, &["show", "main:playbook.toml"]).await;
     assert_eq!(kept, "as it would be");
 
     git(&remote, &["branch", "swarm", "main"]).await;
-    let below = copy.run(&offered("swarm/improvement/x", "another")).await;
+    let below = offer(&copy, "swarm/improvement/x", "another").await;
     let why = below.unwrap_err().to_string();
     assert!(why.contains("a branch `swarm`"), "{why}");
 }
@@ -104,8 +121,7 @@ async fn links_in_the_repository_lead_nowhere_and_old_locks_hold_nothing_up() {
     symlink(&profile, theirs.join("playbook.toml")).unwrap();
     symlink(&outside, theirs.join("hive_artifacts")).unwrap();
     git(&theirs, &["add", "."]).await;
-    let message = format!("links\n\n{TRAILER}: x");
-    git(&theirs, &["commit", "--quiet", "-m", &message]).await;
+    git(&theirs, &["commit", "--quiet", "-m", "links"]).await;
     git(&theirs, &["push", "--quiet", "../remote", "main"]).await;
 
     let copy = Copy {
@@ -114,13 +130,12 @@ async fn links_in_the_repository_lead_nowhere_and_old_locks_hold_nothing_up() {
         branch: "main".into(),
         dir: root.join("copy"),
     };
-    let (cid, uuid) = (pagi_messages::cid_of(b"x"), Uuid::nil());
-    copy.run(&offered("one", "an artifact")).await.unwrap();
+    let uuid = Uuid::nil();
+    offer(&copy, "one", "an artifact").await.unwrap();
     for lock in LOCKS {
         std::fs::write(copy.dir.join(".git").join(lock), "").unwrap();
     }
-    let toml = "the playbook".to_owned();
-    copy.run(&Job::Playbook { head: cid, toml }).await.unwrap();
+    write(&copy, "the playbook").await.unwrap();
     assert_eq!(std::fs::read_to_string(&profile).unwrap(), "mine");
     assert_eq!(std::fs::read_dir(&outside).unwrap().count(), 0);
     let file = format!("one:hive_artifacts/{uuid}.toml");

@@ -18,7 +18,7 @@ use super::{
     super::{Done, Library, Review, Waiting, offered::Offered},
     READY_OF_ONE, record,
 };
-use crate::{error::HiveError, gates::Refused, ports::NetworkError};
+use crate::{error::HiveError, gates::Refused, git::FORGE, ports::NetworkError};
 
 /// The blocks of own artifacts were stored, or not.
 pub(in crate::library) struct Published {
@@ -93,7 +93,10 @@ impl Library {
             return Ok(());
         }
         let is_held = |artifact: &Verified<Artifact>| {
-            self.review == Review::Manual && artifact.author() != self.identity.did()
+            // The node signs what comes from a forge, but somebody else wrote it.
+            let is_the_nodes =
+                artifact.author() == self.identity.did() && artifact.body().twin_id != FORGE;
+            self.review == Review::Manual && !is_the_nodes
         };
         let batch = artifacts.iter().fold(Batch::new(), |batch, one| {
             publication(batch, one, is_held(&one.1))
