@@ -177,7 +177,7 @@ class Scene:
         return subprocess.run(command, capture_output=True, text=True)
 
     def install(self, **login):
-        settings = {"homeserver": f"http://127.0.0.1:{self.proxy.server_port}", "allow": "anna:test", **login}
+        settings = {"homeserver": f"http://127.0.0.1:{self.proxy.server_port}", "allow": "@anna:test", **login}
         return self.cli("plugin", "install", "chat", *(f"--set={name}={value}" for name, value in settings.items()))
 
     def goals(self, text):
@@ -236,7 +236,7 @@ def installation(scene):
     check("chat_status works as a goal", BOT in answer, answer)
 
     ben = Person(scene.synapse, "ben")
-    done = scene.install(user="bot", password=PASSWORD, allow="anna:test,ben:test")
+    done = scene.install(user="bot", password=PASSWORD, allow="@anna:test,@ben:test")
     check("installed again, with a password and one more person", done.returncode == 0, done)
     [room] = soon(ben.invites)
     ben.call("POST", f"/rooms/{room}/join", {})
@@ -329,7 +329,10 @@ def outages(scene):
 def with_a_model(scene):
     anna, home, node = scene.anna, scene.home, scene.node
     scene.kill()
-    (node.folder / "config.toml").write_text(ModelServer(scene.think).settings())
+    model = ModelServer(scene.think)
+    # Some of its answers come after the node was killed.
+    model.handle_error = lambda *_: None
+    (node.folder / "config.toml").write_text(model.settings())
     scene.swarm.restart([node])
     anna.ask(home, "Hello, my parrot is called Kasimir")
     anna.ask(home, "Hello again")
@@ -340,7 +343,7 @@ def with_a_model(scene):
         [call] = soon(lambda: [call for call in node.get("/approvals")["calls"] if call["state"] == "waiting"])
         [shown] = soon(lambda: anna.told(home, f"!approve {call['id']} "))
         exact = json.loads(shown.splitlines()[1]) == call["parameters"] and "\u202e" not in shown
-        check("an approval shows exactly what will run", exact and call["tool"] in shown, shown)
+        check(f"approval {call['id']} shows exactly what will run", exact and call["tool"] in shown, shown)
         anna.ask(home, f"!{word} {call['id']}")
         ended = soon(lambda: anna.answers(home, goal))
         now = node.get("/approvals")["calls"][0]

@@ -13,7 +13,7 @@ homeserver  address of the bot's Matrix server, such as https://matrix.example.o
 token       the bot's access token; token=@FILE reads it from a file
 user        instead of a token: the bot's user name ...
 password    ... and its password
-allow       Matrix ids that may use the node, with commas: anna:example.org,ben:example.org
+allow       Matrix ids that may use the node, with commas: @anna:example.org,@ben:example.org
 twin        id or name of the twin that answers [default: the oldest active one]";
 
 /// The settings as they were given.
@@ -60,12 +60,12 @@ impl Settings {
         })
     }
 
-    /// The allowed Matrix ids. The `@` may be left out, since `--set` takes a value that begins so for a file.
+    /// The allowed Matrix ids. The `@` may be left out.
     ///
     /// # Errors
     /// [`FaultKind::Invalid`] if there is none, or one is no Matrix id.
     pub fn people(&self) -> Result<BTreeSet<String>, Fault> {
-        let next = "give Matrix ids as --set allow=anna:example.org,ben:example.org";
+        let next = "give Matrix ids as --set allow=@anna:example.org,@ben:example.org";
         let mut people = BTreeSet::new();
         for given in self.allow.replace(',', " ").split_whitespace() {
             let id = given.strip_prefix('@').unwrap_or(given);
