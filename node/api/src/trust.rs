@@ -154,6 +154,26 @@ pub struct AddCredential {
     pub publish: bool,
 }
 
+/// `POST /credentials/contexts`: keep a JSON-LD context for credentials of others.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct AddContext {
+    /// The URL that credentials name it by. It is never fetched.
+    pub url: String,
+    /// The context document: an object with `@context`, of at most 512 KiB.
+    pub document: Value,
+}
+
+/// A JSON-LD context this node keeps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct ContextView {
+    /// What it is called in `DELETE /credentials/contexts/{id}`.
+    pub id: String,
+    /// The URL that credentials name it by.
+    pub url: String,
+    /// The length of its JSON.
+    pub bytes: usize,
+}
+
 /// What the user of a node decides on trust.
 #[async_trait]
 pub trait Trust: Send + Sync {
@@ -183,6 +203,12 @@ pub trait Trust: Send + Sync {
     async fn add_credential(&self, request: AddCredential) -> Result<CredentialView, ApiError>;
     /// Takes a credential back that a twin of this node issued, and tells the swarm.
     async fn revoke_credential(&self, id: &str) -> Result<CredentialView, ApiError>;
+    /// The JSON-LD contexts kept here.
+    async fn contexts(&self) -> Result<Vec<ContextView>, ApiError>;
+    /// Keeps a JSON-LD context.
+    async fn add_context(&self, request: AddContext) -> Result<ContextView, ApiError>;
+    /// Removes a JSON-LD context.
+    async fn remove_context(&self, id: &str) -> Result<ContextView, ApiError>;
     /// How far a DID is believed, and why.
     async fn explain(&self, did: &str) -> Result<Value, ApiError>;
 }

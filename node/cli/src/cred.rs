@@ -1,5 +1,7 @@
 //! `pagi cred`.
 
+mod contexts;
+
 use std::ffi::OsString;
 
 use clap::{Args, Subcommand};
@@ -9,11 +11,11 @@ use pagi_api::{
 };
 use pagi_credentials::proof;
 use pagi_messages::cid_of;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::{CliError, Context, context::read_input, select::TwinArg};
 use crate::{
-    client::encode,
+    client::{Client, encode},
     render::{self, Table},
 };
 
@@ -63,7 +65,13 @@ pub enum CredCommand {
     Verify {
         /// The file; `-` is standard input
         file: OsString,
+        /// A JSON-LD context that it names, which is never fetched; may be given several times
+        #[arg(long = "context", value_name = "URL=FILE", value_parser = contexts::url_and_file)]
+        contexts: Vec<(String, OsString)>,
     },
+    /// Keep the JSON-LD contexts that credentials of others need
+    #[command(subcommand)]
+    Context(contexts::ContextCommand),
     /// List the credentials kept here
     List,
     /// Keep a credential that holds
@@ -170,16 +178,28 @@ pub async fn cred(command: CredCommand, ctx: &Context) -> anyhow::Result<()> {
             let explained: Value = client.get(&path).await?;
             ctx.show(&explained, || explanation(ctx, &explained))
         }
-        CredCommand::Verify { file } => {
-            let credential = read_credential(&file)?;
-            let body = ExecuteTool {
-                twin_id: None,
-                parameters: json!({ "credential": credential }),
-            };
-            let checked = client.execute("vc_verify", &body).await?;
-            verdict(&checked.result, ctx)
-        }
+        CredCommand::Verify { file, contexts } => verify(&file, &contexts, &client, ctx).await,
+        CredCommand::Context(command) => contexts::run(command, &client, ctx).await,
     }
+}
+
+async fn verify(
+    file: &OsString,
+    contexts: &[(String, OsString)],
+    client: &Client,
+    ctx: &Context,
+) -> anyhow::Result<()> {
+    let credential = read_credential(file)?;
+    let mut given = Map::new();
+    for (url, file) in contexts {
+        given.insert(url.clone(), contexts::read(url, file)?);
+    }
+    let body = ExecuteTool {
+        twin_id: None,
+        parameters: json!({ "credential": credential, "contexts": given }),
+    };
+    let checked = client.execute("vc_verify", &body).await?;
+    verdict(&checked.result, ctx)
 }
 
 fn read_credential(file: &OsString) -> Result<Value, CliError> {
@@ -280,19 +300,36 @@ fn explanation(ctx: &Context, explained: &Value) -> String {
     text
 }
 
+/// The codes of `vc_verify` that say that the node cannot tell, and nothing against the credential.
+const UNDECIDED: [&str; 6] = [
+    "context-missing",
+    "context-unusable",
+    "issuer-unreachable",
+    "issuer-unsupported",
+    "too-complex",
+    "unsupported-proof",
+];
+
 fn verdict(checked: &Value, ctx: &Context) -> anyhow::Result<()> {
     let valid = checked["valid"] == true;
-    let unknown = checked["revocation"] == "unknown";
+    let unknown =
+        checked["revocation"] == "unknown" || UNDECIDED.iter().any(|code| checked["code"] == *code);
     let text = |member: &str| render::clean_line(checked[member].as_str().unwrap_or("?"));
     ctx.show(checked, || {
         if valid {
-            format!(
-                "{} {} about {}, issued by {}",
-                render::good("valid:"),
-                text("type"),
-                text("subject"),
-                text("issuer")
-            )
+            let mut said = format!("{} {}", render::good("valid:"), text("type"));
+            if checked["subject"].is_string() {
+                said.push_str(&format!(" about {}", text("subject")));
+            }
+            said.push_str(&format!(", issued by {}", text("issuer")));
+            if checked["understood"] == false {
+                said.push_str(&format!(
+                    "\nproof: {} holds\ncontent: {}",
+                    text("proof"),
+                    text("meaning")
+                ));
+            }
+            said
         } else {
             let verdict = if unknown { "not known:" } else { "not valid:" };
             format!("{} {}", render::bad(verdict), text("reason"))
@@ -312,6 +349,7 @@ fn verdict(checked: &Value, ctx: &Context) -> anyhow::Result<()> {
             "ask its issuer for a new one",
         )
     };
+    let next = render::clean_line(checked["next"].as_str().unwrap_or(next));
     Err(CliError::after_output(cause, next).into())
 }
 

@@ -14,7 +14,7 @@ const MAX_DOCUMENT: u64 = 1024 * 1024;
 /// `pagi did DID`.
 #[derive(Debug, Args)]
 pub struct DidArgs {
-    /// A did:key, a did:peer of method 0, 2 or 4, or a did:web
+    /// A did:key, a did:jwk, a did:peer of method 0, 2 or 4, or a did:web
     #[arg(value_name = "DID")]
     did: String,
     /// The document of a did:web, as it was fetched, to be checked

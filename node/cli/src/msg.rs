@@ -83,7 +83,7 @@ pub enum MsgCommand {
 /// `pagi msg send`.
 #[derive(Debug, Args)]
 pub struct SendArgs {
-    /// The recipient's DID
+    /// The recipient's DID: a did:key, did:peer, did:jwk or did:web
     #[arg(value_name = "DID")]
     to: String,
     /// The text of a basic message
@@ -95,7 +95,7 @@ pub struct SendArgs {
     /// What to say in place of a text, as the message type wants it
     #[arg(long, value_name = "JSON", conflicts_with = "text", value_parser = json_text)]
     body: Option<Value>,
-    /// Post it here instead of to the recipient's node
+    /// Post it here instead of to the recipient's node, or the endpoint that its DID lists
     #[arg(long, value_name = "URL")]
     url: Option<String>,
     /// The thread it belongs to

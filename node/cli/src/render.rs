@@ -297,7 +297,15 @@ pub fn short_did(did: &str) -> String {
         .strip_prefix("did:key:")
         .filter(|key| key.is_ascii() && key.len() > 16)
     else {
-        return did;
+        // A did:peer or a did:jwk holds whole keys, and may be many lines long.
+        let long = did.is_ascii()
+            && did.len() > 64
+            && (did.starts_with("did:peer:") || did.starts_with("did:jwk:"));
+        return if long {
+            format!("{}…{}", &did[..22], &did[did.len() - 6..])
+        } else {
+            did
+        };
     };
     format!("did:key:{}…{}", &key[..6], &key[key.len() - 6..])
 }

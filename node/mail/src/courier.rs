@@ -13,7 +13,7 @@ use std::{
 
 use async_trait::async_trait;
 use pagi_api::now_ms;
-use pagi_didcomm::{Fate, Forward, Headers, Packing, Receipt, pack};
+use pagi_didcomm::{AnyDid, Fate, Forward, Headers, Packing, Party, Receipt, pack};
 use pagi_mailbox::Lease;
 use pagi_messages::{Did, Request, Signed};
 use pagi_policy::Egress;
@@ -22,7 +22,7 @@ use pagi_swarm::{InboundRequest, Swarm};
 use pagi_twin::{
     Mind,
     messaging::{Carrier, ReceiveError, current_did, shown},
-    ports::{Courier, Delivered, DeliveryError},
+    ports::{Courier, Delivered, DeliveryError, Freshness},
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -32,6 +32,7 @@ use crate::{
     http::Http,
     mailbox_client::BOXES,
     mailbox_server::{Handled, MailboxServer},
+    web_dids::WebDids,
 };
 
 /// How long one delivery may take.
@@ -81,6 +82,7 @@ pub struct SwarmCourier {
     swarm: Swarm,
     directory: Arc<dyn Directory>,
     http: Http,
+    web_dids: WebDids,
     keeper: Arc<MailboxServer>,
     /// The nodes of recipients by the DHT.
     found_nodes: Lately<Vec<Did>>,
@@ -105,6 +107,7 @@ impl SwarmCourier {
             swarm,
             directory,
             http: Http::new(egress)?,
+            web_dids: WebDids::default(),
             keeper,
             found_nodes: Lately::default(),
             found_boxes: Lately::default(),
@@ -234,7 +237,7 @@ impl SwarmCourier {
             id: Uuid::new_v4().to_string(),
             // The keeper need not know who writes.
             from: None,
-            to: vec![keeper.clone()],
+            to: vec![keeper.into()],
             thid: None,
             pthid: None,
             created_time: Some(now),
@@ -384,6 +387,18 @@ impl Courier for SwarmCourier {
         }
     }
 
+    async fn post(&self, url: &str, packed: &str) -> Result<(), DeliveryError> {
+        self.http.post(url, packed).await.map(drop)
+    }
+
+    async fn fetch_party(
+        &self,
+        did: &AnyDid,
+        freshness: Freshness,
+    ) -> Result<Party, DeliveryError> {
+        self.web_dids.party(&self.http, did, freshness).await
+    }
+
     async fn deliver_quietly(&self, to: &Did, packed: &str) -> Result<Delivered, DeliveryError> {
         let names = names(self.keeper.store(), to);
         let nodes = self.announcing(&names);
@@ -447,54 +462,4 @@ pub async fn answer(mind: &Mind, keeper: &MailboxServer, request: InboundRequest
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_receipt_has_one_form() {
-        let reply = |text: &str| serde_json::from_str::<Reply>(text);
-        assert!(matches!(
-            reply(r#"{"status":"later","reason":"x"}"#),
-            Ok(Reply::Later { reason }) if reason == "x"
-        ));
-        for bad in ["", "{}", r#"{"status":"refused"}"#, r#"{"status":"maybe"}"#] {
-            assert!(reply(bad).is_err(), "{bad}");
-        }
-    }
-
-    #[tokio::test]
-    async fn who_changed_its_key_is_looked_for_by_both() {
-        use pagi_messages::{RotationStatement, SigningIdentity};
-
-        let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(dir.path()).unwrap();
-        let key = |n: u8| SigningIdentity::from_seed(&[n; 32]);
-        let (old, new) = (key(1), key(2));
-        assert_eq!(names(&store, old.did()), [old.did().clone()]);
-        let changed = RotationStatement::make(&old, &new, 1).unwrap();
-        let name = format!("rotation/{}", old.did());
-        let batch = pagi_store::Batch::new().document(name, serde_json::json!(changed));
-        store.write(batch).await.unwrap();
-        let both = [old.did().clone(), new.did().clone()];
-        assert_eq!(names(&store, old.did()), both);
-    }
-
-    #[test]
-    fn a_receipt_of_anybody_else_settles_nothing() {
-        use pagi_messages::SigningIdentity;
-
-        let key = |n: u8| SigningIdentity::from_seed(&[n; 32]);
-        let refused = Fate::Refused { reason: "x".into() };
-        for fate in [Fate::Stored, refused] {
-            let forged = Receipt::give(&key(2), "packed", fate.clone()).unwrap();
-            assert!(matches!(
-                settled(forged, key(1).did(), "packed"),
-                Err(DeliveryError::Later(_))
-            ));
-            let own = Receipt::give(&key(1), "packed", fate.clone()).unwrap();
-            let said = settled(own, key(1).did(), "packed");
-            assert_eq!(said.is_ok(), fate == Fate::Stored);
-            assert!(!matches!(said, Err(DeliveryError::Later(_))));
-        }
-    }
-}
+mod tests;

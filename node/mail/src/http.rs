@@ -8,10 +8,11 @@ use pagi_messages::Did;
 use pagi_policy::{Egress, check_address, check_url};
 use pagi_twin::ports::DeliveryError;
 use reqwest::{
-    StatusCode,
+    RequestBuilder, Response, StatusCode,
     dns::{Addrs, Name, Resolve, Resolving},
     header::CONTENT_TYPE,
 };
+use serde_json::Value;
 
 use crate::courier::{DELIVERY_TIME, settled};
 
@@ -58,50 +59,68 @@ impl Http {
     /// # Errors
     /// [`DeliveryError`].
     pub async fn deliver(&self, to: &Did, url: &str, packed: &str) -> Result<(), DeliveryError> {
-        check_url(url, &self.egress).map_err(|refusal| never(&refusal))?;
-        let answer = self
-            .client
-            .post(receiving(url))
-            .header(
-                CONTENT_TYPE,
-                media_type(packed).map_err(|error| never(&error))?,
-            )
-            .body(packed.to_owned())
-            .send()
-            .await
-            .map_err(|error| {
-                DeliveryError::Later(format!("{url} cannot be reached: {}", causes(&error)))
-            })?;
-        let status = answer.status();
-        // 409: an earlier try arrived.
-        if status == StatusCode::CONFLICT {
+        let Some(answer) = self.post(&receiving(url), packed).await? else {
             return Ok(());
+        };
+        // Another program's word is taken, for the user named the address; a receipt that is
+        // there must be the recipient's.
+        let said: Value = serde_json::from_slice(&read(answer).await).unwrap_or_default();
+        match said.get("proof").filter(|proof| !proof.is_null()) {
+            None => Ok(()),
+            Some(proof) => serde_json::from_value(proof.clone())
+                .map_err(|_| DeliveryError::Later(format!("{url} gave no receipt")))
+                .and_then(|receipt| settled(receipt, to, packed)),
         }
-        if status.is_success() {
-            // Another program's word is taken, for the user named the address; a receipt that is
-            // there must be the recipient's.
-            let said: serde_json::Value =
-                serde_json::from_slice(&read(answer).await).unwrap_or_default();
-            return match said.get("proof").filter(|proof| !proof.is_null()) {
-                None => Ok(()),
-                Some(proof) => serde_json::from_value(proof.clone())
-                    .map_err(|_| DeliveryError::Later(format!("{url} gave no receipt")))
-                    .and_then(|receipt| settled(receipt, to, packed)),
-            };
+    }
+
+    /// Posts a message to exactly this URL. Gives the answer, or `None` where an earlier try arrived.
+    pub(crate) async fn post(
+        &self,
+        url: &str,
+        packed: &str,
+    ) -> Result<Option<Response>, DeliveryError> {
+        let media_type = media_type(packed).map_err(|error| never(&error))?;
+        let request = self.client.post(url).header(CONTENT_TYPE, media_type);
+        let answer = self.send(url, request.body(packed.to_owned())).await?;
+        if answer.status() == StatusCode::CONFLICT {
+            return Ok(None);
         }
-        let text = format!("{url} answers {status}");
-        let passing = status.is_server_error()
-            || status == StatusCode::TOO_MANY_REQUESTS
-            || status == StatusCode::REQUEST_TIMEOUT;
-        Err(if passing {
-            DeliveryError::Later(text)
-        } else {
-            DeliveryError::Never(text)
+        successful(url, answer).map(Some)
+    }
+
+    /// The JSON document at a URL.
+    pub(crate) async fn get_json(&self, url: &str) -> Result<Value, DeliveryError> {
+        let answer = successful(url, self.send(url, self.client.get(url)).await?)?;
+        serde_json::from_slice(&read(answer).await)
+            .map_err(|_| DeliveryError::Later(format!("{url} gave no JSON of at most 64 KiB")))
+    }
+
+    async fn send(&self, url: &str, request: RequestBuilder) -> Result<Response, DeliveryError> {
+        check_url(url, &self.egress).map_err(|refusal| never(&refusal))?;
+        request.send().await.map_err(|error| {
+            DeliveryError::Later(format!("{url} cannot be reached: {}", causes(&error)))
         })
     }
 }
 
-/// An answer's body, and nothing of one that is longer than a receipt can be.
+/// The answer, where its status is one of success.
+fn successful(url: &str, answer: Response) -> Result<Response, DeliveryError> {
+    let status = answer.status();
+    if status.is_success() {
+        return Ok(answer);
+    }
+    let text = format!("{url} answers {status}");
+    let passing = status.is_server_error()
+        || status == StatusCode::TOO_MANY_REQUESTS
+        || status == StatusCode::REQUEST_TIMEOUT;
+    Err(if passing {
+        DeliveryError::Later(text)
+    } else {
+        DeliveryError::Never(text)
+    })
+}
+
+/// An answer's body, and nothing of one that is longer than a receipt or a DID document can be.
 async fn read(mut answer: reqwest::Response) -> Vec<u8> {
     let mut body = Vec::new();
     while let Ok(Some(chunk)) = answer.chunk().await {

@@ -9,6 +9,7 @@ mod courier;
 mod http;
 mod mailbox_client;
 mod mailbox_server;
+mod web_dids;
 
 pub use courier::{Directory, SwarmCourier, answer};
 pub use mailbox_client::MailboxClient;

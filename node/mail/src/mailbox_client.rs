@@ -366,7 +366,7 @@ impl MailboxClient {
         let packed = pack(&message, Packing::Authcrypt, Some(owner), keeper).map_err(text)?;
         let answer = self.post.ask_keeper(keeper, &packed, TIME).await?;
         let opened = unpack(&answer, owner, now_ms() / 1000, &Limits::default()).map_err(text)?;
-        if opened.authenticated_sender.as_ref() != Some(keeper)
+        if opened.authenticated_sender != Some(keeper.into())
             || opened.message.thid.as_deref() != Some(id.as_str())
         {
             return Err("the answer is not the keeper's".to_owned());

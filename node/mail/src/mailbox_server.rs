@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use pagi_api::now_ms;
 use pagi_didcomm::{
-    Content, Fate, Forward, Headers, Limits, Packing, Pickup, Receipt, Unpacked, pack,
+    AnyDid, Content, Fate, Forward, Headers, Limits, Packing, Pickup, Receipt, Unpacked, pack,
     protocols::pickup::{Letter as SealedLetter, Status},
     unpack,
 };
@@ -226,7 +226,7 @@ impl MailboxServer {
             Content::Pickup(pickup) => pickup,
             _ => return Handled::Refused("a keeper does letters alone".to_owned()),
         };
-        let Some(owner) = unpacked.sender().cloned() else {
+        let Some(owner) = unpacked.sender().and_then(AnyDid::key) else {
             return Handled::Refused("a keeper must know who asks".to_owned());
         };
         let answer = match pickup {

@@ -18,6 +18,7 @@ use uuid::Uuid;
 
 use crate::{
     credential_store::{CredentialStore, Kept, Reputations, is_sound, refused},
+    foreign::ForeignCredentials,
     revocations::Account,
 };
 
@@ -68,6 +69,8 @@ pub enum Heard {
 
 /// The credentials.
 pub struct Credentials {
+    /// Those whose contexts are not ours.
+    pub foreign: ForeignCredentials,
     node: Did,
     store: Store,
     keys: Arc<dyn Keys>,
@@ -88,6 +91,7 @@ impl Credentials {
     #[must_use]
     pub fn new(node: Did, store: Store, keys: Arc<dyn Keys>) -> Self {
         Self {
+            foreign: ForeignCredentials::new(store.clone()),
             node,
             store,
             keys,

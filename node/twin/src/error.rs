@@ -121,7 +121,7 @@ impl From<ReceiveError> for ApiError {
             ReceiveError::Replayed => Self::Conflict(text),
             ReceiveError::Refused(_) => Self::Forbidden(text),
             ReceiveError::TooMany | ReceiveError::Full => Self::TooMany(text),
-            ReceiveError::Early => Self::Unavailable(text),
+            ReceiveError::Early | ReceiveError::Unresolved => Self::Unavailable(text),
             ReceiveError::Node(error) => {
                 // The cause is for the log: the route is open to anyone who can reach the port.
                 tracing::error!(%error, "a message could not be taken in");

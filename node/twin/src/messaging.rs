@@ -11,6 +11,7 @@ mod answers;
 mod contacts;
 mod letters;
 mod outbox;
+mod parties;
 mod receive;
 mod replies;
 mod results;
@@ -24,9 +25,9 @@ use pagi_api::{
     messages::{Protection, ReceivedMessage, SendMessage, SentMessage},
     now_ms, now_text,
 };
-use pagi_didcomm::{Attachment, BasicMessage, Content, Headers, Message, Packing, pack};
+use pagi_didcomm::{AnyDid, Attachment, BasicMessage, Content, Headers, Message, Packing, Problem};
 use pagi_messages::{
-    Did, EventType, SigningIdentity,
+    Did, EventType,
     event::{from_unix_ms, rfc3339},
 };
 use pagi_policy::{Refusal, Subject, Verdict};
@@ -35,10 +36,11 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-use self::outbox::Tried;
+use self::{outbox::Tried, parties::Address};
 use crate::{
     error::TwinError,
     mind::{Mind, event_now},
+    ports::Freshness,
 };
 
 pub use self::{
@@ -72,9 +74,12 @@ pub enum ReceiveError {
     /// It is longer than [`MAX_PACKED_BYTES`].
     #[error("the message is longer than {MAX_PACKED_BYTES} bytes")]
     TooLarge,
-    /// It is no message, or not one that can be believed. The text is a DIDComm problem code.
+    /// It is no message, or not one that can be believed.
     #[error("the message cannot be accepted ({0})")]
-    Malformed(&'static str),
+    Malformed(Problem),
+    /// Its sender is a `did:web` whose document cannot be fetched now.
+    #[error("the DID document of the sender cannot be fetched; try again later")]
+    Unresolved,
     /// No twin of this node is meant.
     #[error("no twin of this node is meant (`{0}`)")]
     UnknownRecipient(String),
@@ -104,7 +109,7 @@ impl ReceiveError {
     pub const fn is_passing(&self) -> bool {
         matches!(
             self,
-            Self::Early | Self::TooMany | Self::Full | Self::Node(_)
+            Self::Early | Self::Unresolved | Self::TooMany | Self::Full | Self::Node(_)
         )
     }
 }
@@ -131,12 +136,12 @@ impl Mind {
         let twin = self.require(twin_id)?;
         self.going(&twin)?;
         let identity = self.inner.keys.twin(twin_id, &twin.did)?;
-        let to: Did = request
+        let to: AnyDid = request
             .to_did
             .parse()
             .map_err(|error| TwinError::Invalid(format!("to_did: {error}")))?;
         // A key that was given up reads nothing any more.
-        let to = self.current_did(&to)?;
+        let to = self.current_of(&to)?;
         let url = request.to_url.clone().filter(|url| !url.is_empty());
         if let Some(url) = &url {
             self.inner.courier.check(url).map_err(TwinError::Refused)?;
@@ -162,11 +167,16 @@ impl Mind {
                 .await?;
             return Err(TwinError::Refused(why));
         }
-        let packed = seal(&message, packing, &identity, &to)?;
+        let address = self.address(&to, url.is_some(), Freshness::Now).await?;
         let outgoing = OutboxMessage {
-            to_url: url,
-            next_attempt_ms: now.saturating_add(FIRST_TRY_MS),
-            ..queued(&message, twin_id, &to, packed)
+            to_url: url.or(address.url()),
+            next_attempt_ms: now_ms().saturating_add(FIRST_TRY_MS),
+            ..queued(
+                &message,
+                twin_id,
+                &address,
+                address.seal(&message, packing, &identity)?,
+            )
         };
         let expires_at_ms = outgoing.expires_at_ms;
         self.writes_to(twin_id, &to).await?;
@@ -292,13 +302,13 @@ enum Direction {
 }
 
 /// A sealed message for the outbox, due at once.
-fn queued(message: &Message, twin_id: &str, to: &Did, packed: String) -> OutboxMessage {
+fn queued(message: &Message, twin_id: &str, to: &Address, packed: String) -> OutboxMessage {
     let expires_at_ms = message.expires_time.unwrap_or(0).saturating_mul(1000);
     OutboxMessage {
         id: message.id.clone(),
         twin_id: twin_id.to_owned(),
-        to: to.to_string(),
-        to_url: None,
+        to: to.did().to_string(),
+        to_url: to.url(),
         msg_type: message.type_.clone(),
         packed,
         created_at: now_text(),
@@ -312,7 +322,12 @@ fn queued(message: &Message, twin_id: &str, to: &Did, packed: String) -> OutboxM
 }
 
 /// The message that `request` asks for.
-fn compose(request: &SendMessage, from: &Did, to: &Did, now_s: u64) -> Result<Message, TwinError> {
+fn compose(
+    request: &SendMessage,
+    from: &Did,
+    to: &AnyDid,
+    now_s: u64,
+) -> Result<Message, TwinError> {
     let mut headers = Headers::new(Uuid::new_v4().to_string(), from, to, now_s)
         .expires_at(now_s.saturating_add(LIFE_S));
     headers.thid = request.thid.clone().filter(|thid| !thid.is_empty());
@@ -360,22 +375,6 @@ fn packing(choice: Protection) -> Packing {
         Protection::Signed => Packing::Signed,
         Protection::SignedAnoncrypt => Packing::SignedThenEncrypted,
     }
-}
-
-fn seal(
-    message: &Message,
-    packing: Packing,
-    identity: &SigningIdentity,
-    to: &Did,
-) -> Result<String, TwinError> {
-    let packed = pack(message, packing, Some(identity), to)?;
-    if packed.len() > MAX_PACKED_BYTES {
-        return Err(TwinError::Invalid(format!(
-            "the sealed message has {} bytes; at most {MAX_PACKED_BYTES} are allowed",
-            packed.len()
-        )));
-    }
-    Ok(packed)
 }
 
 /// What is attached to a message, as JSON.

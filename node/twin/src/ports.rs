@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cid::Cid;
+use pagi_didcomm::{AnyDid, Party};
 use pagi_messages::{Did, Verified};
 use pagi_playbook::{Artifact, State};
 use serde_json::Value;
@@ -158,6 +159,37 @@ pub trait Courier: Send + Sync {
     /// # Errors
     /// [`DeliveryError`].
     async fn deliver_quietly(&self, to: &Did, packed: &str) -> Result<Delivered, DeliveryError>;
+
+    /// Posts a packed message to the endpoint of an agent outside the swarm.
+    ///
+    /// # Errors
+    /// [`DeliveryError`].
+    async fn post(&self, url: &str, packed: &str) -> Result<(), DeliveryError> {
+        let _ = packed;
+        Err(DeliveryError::Never(format!("there is no way to {url}")))
+    }
+
+    /// Fetches the document of a `did:web`.
+    ///
+    /// # Errors
+    /// [`DeliveryError`].
+    async fn fetch_party(
+        &self,
+        did: &AnyDid,
+        freshness: Freshness,
+    ) -> Result<Party, DeliveryError> {
+        let _ = freshness;
+        Err(DeliveryError::Never(format!("there is no way to {did}")))
+    }
+}
+
+/// How new the document of a `did:web` has to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Freshness {
+    /// It is fetched now.
+    Now,
+    /// The outcome of a recent request will do.
+    Recent,
 }
 
 /// Where a message is now.

@@ -2,10 +2,12 @@
 //!
 //! Sources: W3C Verifiable Credentials Data Model 2.0, Data Integrity 1.0, and Data Integrity EdDSA
 //! Cryptosuites 1.0. Issued is `eddsa-rdfc-2022`; that, `eddsa-jcs-2022` and the older
-//! `Ed25519Signature2020` are verified. Nothing here has a clock, a network or a random number.
+//! `Ed25519Signature2020` are verified. Nothing here has a clock or a network, and no result depends on
+//! a random number.
 //!
 //! - [`proof`]: the cryptosuites;
 //! - [`credential`]: the credentials this node issues and believes;
+//! - [`foreign`]: credentials of others, under contexts that are not ours;
 //! - [`status`]: lists of what was taken back;
 //! - [`context`]: the terms they use, carried inside each credential, so that a verifier fetches nothing.
 //!
@@ -15,6 +17,7 @@
 pub mod context;
 pub mod credential;
 pub mod error;
+pub mod foreign;
 pub mod proof;
 mod rdf;
 pub mod status;

@@ -41,6 +41,13 @@ pub enum Suite {
 }
 
 impl Suite {
+    /// The name that people know it by.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        let (proof_type, cryptosuite) = self.names();
+        cryptosuite.unwrap_or(proof_type)
+    }
+
     const ALL: [Self; 3] = [Self::Jcs, Self::Rdfc, Self::Signature2020];
 
     /// The `type` and `cryptosuite` of its proofs.
@@ -144,39 +151,10 @@ pub fn add_proof(
 /// # Errors
 /// Every variant of [`ProofError`] but [`ProofError::Present`].
 pub fn verify_proof(document: &Value, now_s: u64) -> Result<Did, ProofError> {
-    let mut unsecured = document.as_object().ok_or(ProofError::NotAnObject)?.clone();
-    let proof = unsecured.remove("proof").ok_or(ProofError::Missing)?;
-    let Value::Object(mut options) = proof else {
-        return Err(malformed("proof", "is not a single object"));
-    };
-    if let Some(name) = options
-        .keys()
-        .find(|name| !MEMBERS.contains(&name.as_str()))
-    {
-        return Err(ProofError::UnknownMember(cut(name)));
-    }
-    let proof_type = text(&options, "type")?;
-    let cryptosuite = if proof_type == TYPE || options.contains_key("cryptosuite") {
-        Some(text(&options, "cryptosuite")?)
-    } else {
-        None
-    };
-    let suite = Suite::ALL
-        .into_iter()
-        .find(|suite| suite.names() == (proof_type, cryptosuite))
-        .ok_or_else(|| ProofError::UnsupportedSuite {
-            proof_type: cut(proof_type),
-            cryptosuite: cut(cryptosuite.unwrap_or_default()),
-        })?;
-    let purpose = text(&options, "proofPurpose")?;
-    if purpose != PURPOSE {
-        return Err(ProofError::WrongPurpose(cut(purpose)));
-    }
-    let signer = signer_of(text(&options, "verificationMethod")?)?;
-    optional_time(&options, "created")?;
-    let expires = optional_time(&options, "expires")?;
-    if let Some(context) = options.get("@context") {
-        let sound = match suite {
+    let (proof, mut unsecured) = Proof::split(document)?;
+    let signer = signer_of(&proof.method)?;
+    if let Some(context) = proof.options.get("@context") {
+        let sound = match proof.suite {
             Suite::Jcs => starts_with(unsecured.get("@context"), context),
             Suite::Rdfc | Suite::Signature2020 => unsecured.get("@context") == Some(context),
         };
@@ -185,31 +163,99 @@ pub fn verify_proof(document: &Value, now_s: u64) -> Result<Did, ProofError> {
         }
         unsecured.insert("@context".into(), context.clone());
     }
-    let value = match options.remove("proofValue") {
-        Some(Value::String(value)) => value,
-        Some(_) => return Err(malformed("proofValue", "is not a text")),
-        None => return Err(malformed("proofValue", "is missing")),
-    };
-    signer
-        .verify(&hash_data(suite, &options, &unsecured)?, &value)
-        .map_err(|error| match error {
-            DidError::MalformedSignature => {
-                malformed("proofValue", "is not 64 bytes in base58btc multibase (z…)")
-            }
-            _ => ProofError::WrongSignature {
-                signer: signer.clone(),
-            },
-        })?;
-    // Only a time that is signed can be held against the proof.
-    if let Some(expires) = expires
-        && expires.is_past(now_s)
-    {
-        return Err(ProofError::Expired {
-            expires: expires.seconds(),
-            now: now_s,
-        });
-    }
+    let hash = hash_data(proof.suite, &proof.options, &unsecured)?;
+    proof.check(&hash, &signer, now_s)?;
     Ok(signer)
+}
+
+/// A proof of a known suite whose signature is not checked yet.
+#[derive(Clone, Debug)]
+pub(crate) struct Proof {
+    pub(crate) suite: Suite,
+    /// The id of the key that is said to have signed.
+    pub(crate) method: String,
+    /// The proof without its value.
+    pub(crate) options: Map<String, Value>,
+    value: String,
+    expires: Option<Timestamp>,
+}
+
+impl Proof {
+    /// The proof of a document, and the document without it.
+    pub(crate) fn split(document: &Value) -> Result<(Self, Map<String, Value>), ProofError> {
+        let mut unsecured = document.as_object().ok_or(ProofError::NotAnObject)?.clone();
+        let proof = unsecured.remove("proof").ok_or(ProofError::Missing)?;
+        let Value::Object(mut options) = proof else {
+            return Err(malformed("proof", "is not a single object"));
+        };
+        if let Some(name) = options
+            .keys()
+            .find(|name| !MEMBERS.contains(&name.as_str()))
+        {
+            return Err(ProofError::UnknownMember(cut(name)));
+        }
+        let proof_type = text(&options, "type")?;
+        let cryptosuite = if proof_type == TYPE || options.contains_key("cryptosuite") {
+            Some(text(&options, "cryptosuite")?)
+        } else {
+            None
+        };
+        let suite = Suite::ALL
+            .into_iter()
+            .find(|suite| suite.names() == (proof_type, cryptosuite))
+            .ok_or_else(|| ProofError::UnsupportedSuite {
+                proof_type: cut(proof_type),
+                cryptosuite: cut(cryptosuite.unwrap_or_default()),
+            })?;
+        let purpose = text(&options, "proofPurpose")?;
+        if purpose != PURPOSE {
+            return Err(ProofError::WrongPurpose(cut(purpose)));
+        }
+        let method = text(&options, "verificationMethod")?.to_owned();
+        optional_time(&options, "created")?;
+        let expires = optional_time(&options, "expires")?;
+        let value = text(&options, "proofValue")?.to_owned();
+        options.remove("proofValue");
+        Ok((
+            Self {
+                suite,
+                method,
+                options,
+                value,
+                expires,
+            },
+            unsecured,
+        ))
+    }
+
+    /// Checks that `signer` signed `hash`, and that the proof still holds at `now_s`.
+    pub(crate) fn check(
+        &self,
+        hash: &[u8; 64],
+        signer: &Did,
+        now_s: u64,
+    ) -> Result<(), ProofError> {
+        signer
+            .verify(hash, &self.value)
+            .map_err(|error| match error {
+                DidError::MalformedSignature => {
+                    malformed("proofValue", "is not 64 bytes in base58btc multibase (z…)")
+                }
+                _ => ProofError::WrongSignature {
+                    signer: signer.clone(),
+                },
+            })?;
+        // Only a time that is signed can be held against the proof.
+        if let Some(expires) = self.expires
+            && expires.is_past(now_s)
+        {
+            return Err(ProofError::Expired {
+                expires: expires.seconds(),
+                now: now_s,
+            });
+        }
+        Ok(())
+    }
 }
 
 /// The canonical form of a JSON value (RFC 8785). It has a canonical form itself, but for doubles between 2^53
@@ -240,10 +286,15 @@ fn hash_data(
             (rdf::of_proof(config)?.into_bytes(), document)
         }
     };
+    Ok(hash_pair(&config, &document))
+}
+
+/// What is signed of a canonical proof configuration and a canonical document.
+pub(crate) fn hash_pair(config: &[u8], document: &[u8]) -> [u8; 64] {
     let mut data = [0; 64];
     data[..32].copy_from_slice(&Sha256::digest(config));
     data[32..].copy_from_slice(&Sha256::digest(document));
-    Ok(data)
+    data
 }
 
 fn check_numbers(value: &Value) -> Result<(), ProofError> {

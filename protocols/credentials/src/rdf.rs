@@ -5,7 +5,8 @@
 //! few contexts this node knows, so each of their terms has a fixed meaning, which stands in the tables
 //! below. A term that is not there would be dropped and so be covered by no signature: it is an error
 //! instead, as is every value that means the same as another one. What remains is one way to write
-//! each meaning, and canonical N-Quads of it (RDF Dataset Canonicalization 1.0).
+//! each meaning, and canonical N-Quads of it (RDF Dataset Canonicalization 1.0). A full processor allows
+//! many spellings, so it reads only credentials that count for nothing here: see [`crate::foreign`].
 
 use serde_json::{Map, Number, Value};
 use sha2::{Digest, Sha256};

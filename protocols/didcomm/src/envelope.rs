@@ -4,7 +4,9 @@
 use pagi_messages::{Did, SigningIdentity};
 use serde_json::{Map, Value};
 
-use crate::{ENCRYPTED, PLAIN, SIGNED, error::DidcommError, jwe, jws, message::Message};
+use crate::{
+    AnyDid, ENCRYPTED, PLAIN, Party, SIGNED, error::DidcommError, jwe, jws, message::Message,
+};
 
 /// How a message is protected on its way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,9 +56,9 @@ pub struct Unpacked {
     /// The plaintext message.
     pub message: Message,
     /// Whose key authenticated the encryption (authcrypt). Proof to the recipient alone.
-    pub authenticated_sender: Option<Did>,
+    pub authenticated_sender: Option<AnyDid>,
     /// Whose key signed the message. Proof to anybody.
-    pub signed_by: Option<Did>,
+    pub signed_by: Option<AnyDid>,
     /// Whether the message was encrypted on its way.
     pub encrypted: bool,
     /// Until when this very message would be accepted again, in seconds since 1970: how long an
@@ -67,7 +69,7 @@ pub struct Unpacked {
 impl Unpacked {
     /// Who sent the message, where the envelope proves it.
     #[must_use]
-    pub fn sender(&self) -> Option<&Did> {
+    pub fn sender(&self) -> Option<&AnyDid> {
         self.authenticated_sender
             .as_ref()
             .or(self.signed_by.as_ref())
@@ -91,27 +93,46 @@ pub fn pack(
     sender: Option<&SigningIdentity>,
     recipient: &Did,
 ) -> Result<String, DidcommError> {
+    pack_for(
+        message,
+        packing,
+        sender,
+        &Party::of(&recipient.into(), &[])?,
+    )
+}
+
+/// As [`pack`], for a DID of any method. It is encrypted for each X25519 key that the document lists.
+///
+/// # Errors
+/// As [`pack`], and [`DidcommError::Resolve`] where it lists none.
+pub fn pack_for(
+    message: &Message,
+    packing: Packing,
+    sender: Option<&SigningIdentity>,
+    recipient: &Party,
+) -> Result<String, DidcommError> {
     let json = message.to_json()?;
     let signed = matches!(packing, Packing::Signed | Packing::SignedThenEncrypted);
     let sender = match packing {
         Packing::Anoncrypt => None,
         _ => Some(sender.ok_or(DidcommError::SenderRequired)?),
     };
-    check_from(message, sender.map(SigningIdentity::did))?;
-    check_to(message, recipient, signed)?;
+    check_from(message, sender.map(|sender| sender.did().into()).as_ref())?;
+    check_to(message, recipient.did(), signed)?;
+    let encrypt = |text: &str, sender| {
+        jwe::seal(
+            text.as_bytes(),
+            sender,
+            &jwe::agreement_keys(recipient, None)?,
+        )
+    };
     match (packing, sender) {
         (Packing::Signed, Some(sender)) => jws::seal(json.as_bytes(), sender),
-        (Packing::SignedThenEncrypted, Some(sender)) => jwe::seal(
-            jws::seal(json.as_bytes(), sender)?.as_bytes(),
-            None,
-            recipient,
-        ),
-        (Packing::HiddenAuthcrypt, sender) => jwe::seal(
-            jwe::seal(json.as_bytes(), sender, recipient)?.as_bytes(),
-            None,
-            recipient,
-        ),
-        (_, sender) => jwe::seal(json.as_bytes(), sender, recipient),
+        (Packing::SignedThenEncrypted, Some(sender)) => {
+            encrypt(&jws::seal(json.as_bytes(), sender)?, None)
+        }
+        (Packing::HiddenAuthcrypt, sender) => encrypt(&encrypt(&json, sender)?, None),
+        (_, sender) => encrypt(&json, sender),
     }
 }
 
@@ -128,6 +149,20 @@ pub fn unpack(
     recipient: &SigningIdentity,
     now_s: u64,
     limits: &Limits,
+) -> Result<Unpacked, DidcommError> {
+    unpack_with(packed, recipient, now_s, limits, &[])
+}
+
+/// As [`unpack`], with the documents of `did:web` senders that the caller has `fetched`.
+///
+/// # Errors
+/// As [`unpack`]. [`crate::resolve::ResolveError::Elsewhere`] names a sender that is not among them.
+pub fn unpack_with(
+    packed: &str,
+    recipient: &SigningIdentity,
+    now_s: u64,
+    limits: &Limits,
+    fetched: &[Party],
 ) -> Result<Unpacked, DidcommError> {
     if packed.len() > limits.max_bytes {
         return Err(DidcommError::TooLarge {
@@ -147,12 +182,14 @@ pub fn unpack(
                 if authenticated.is_some() || signed.is_some() {
                     return Err(DidcommError::Nesting);
                 }
-                let opened = jwe::open(&text, &kid, &secret, |skid| Ok(jwe::sender_of(skid)?.1))?
-                    .ok_or_else(|| DidcommError::WrongRecipient {
+                let opened = jwe::open(&text, &kid, &secret, |skid| {
+                    Ok(jwe::sender_of(skid, fetched)?.1)
+                })?
+                .ok_or_else(|| DidcommError::WrongRecipient {
                     recipient: recipient.did().clone(),
                 })?;
                 match opened.sender_kid {
-                    Some(skid) => authenticated = Some(jwe::sender_of(&skid)?.0),
+                    Some(skid) => authenticated = Some(AnyDid::of_key(&skid)?),
                     None if anonymous => return Err(DidcommError::Nesting),
                     None => anonymous = true,
                 }
@@ -162,7 +199,7 @@ pub fn unpack(
                 if signed.is_some() {
                     return Err(DidcommError::Nesting);
                 }
-                let opened = jws::open(&text, jws::signer_of)?;
+                let opened = jws::open(&text, |kid| jws::signer_of(kid, fetched))?;
                 signed = Some(opened.signer);
                 opened.payload
             }
@@ -182,7 +219,7 @@ pub fn unpack(
     if authenticated.is_none() && signed.is_none() {
         check_from(&message, None)?;
     }
-    check_to(&message, recipient.did(), signed.is_some())?;
+    check_to(&message, &recipient.did().into(), signed.is_some())?;
     let valid_until_s = check_times(&message, now_s, limits)?;
     Ok(Unpacked {
         message,
@@ -217,14 +254,16 @@ fn kind(text: &str) -> Result<Kind, DidcommError> {
         serde_json::from_str(text).map_err(|error| DidcommError::malformed("message", error))?;
     Ok(if object.contains_key("ciphertext") {
         Kind::Encrypted
-    } else if object.contains_key("signatures") {
+    } else if object.contains_key("signatures")
+        || (object.contains_key("signature") && object.contains_key("payload"))
+    {
         Kind::Signed
     } else {
         Kind::Plain
     })
 }
 
-fn check_from(message: &Message, proven: Option<&Did>) -> Result<(), DidcommError> {
+fn check_from(message: &Message, proven: Option<&AnyDid>) -> Result<(), DidcommError> {
     match (&message.from, proven) {
         (Some(claimed), Some(proven)) if claimed == proven => Ok(()),
         (Some(claimed), Some(proven)) => Err(DidcommError::FromMismatch {
@@ -239,7 +278,7 @@ fn check_from(message: &Message, proven: Option<&Did>) -> Result<(), DidcommErro
     }
 }
 
-fn check_to(message: &Message, recipient: &Did, required: bool) -> Result<(), DidcommError> {
+fn check_to(message: &Message, recipient: &AnyDid, required: bool) -> Result<(), DidcommError> {
     if message.to.contains(recipient) || (message.to.is_empty() && !required) {
         return Ok(());
     }

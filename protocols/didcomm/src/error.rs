@@ -1,6 +1,10 @@
 //! Why a message was not packed or not accepted.
 
+use std::fmt;
+
 use pagi_messages::{Did, DidError};
+
+use crate::{AnyDid, resolve::ResolveError};
 
 /// Why a message was not packed or not accepted. No variant carries plaintext or key material.
 #[derive(Debug, thiserror::Error)]
@@ -46,7 +50,7 @@ pub enum DidcommError {
     #[error("the message is not addressed to {recipient}")]
     NotAddressed {
         /// Who tried to open it, or whom it was to be packed for.
-        recipient: Did,
+        recipient: AnyDid,
     },
     /// Decryption failed: the envelope was changed, or was not sealed by the key it names.
     #[error("the envelope cannot be decrypted: it was changed, or its sender is not who it says")]
@@ -64,15 +68,15 @@ pub enum DidcommError {
     #[error("the message says it is from {claimed}, which an anonymous envelope does not prove")]
     UnprovenFrom {
         /// Whom it names.
-        claimed: Did,
+        claimed: AnyDid,
     },
     /// The message names another sender than the one whose key sealed or signed it.
     #[error("the message says it is from {claimed} but was sealed by {proven}")]
     FromMismatch {
         /// Whom it names.
-        claimed: Did,
+        claimed: AnyDid,
         /// Whose key it was.
-        proven: Did,
+        proven: AnyDid,
     },
     /// This packing needs the sender's key.
     #[error("this packing needs a sender")]
@@ -110,6 +114,12 @@ pub enum DidcommError {
     /// A DID does not hold a usable key.
     #[error(transparent)]
     Did(#[from] DidError),
+    /// The document of a DID is not at hand, or does not have the key.
+    #[error("the DID cannot be used: {0}")]
+    Resolve(#[from] ResolveError),
+    /// The protected header of an encrypted message lacks a member that DIDComm v2 requires.
+    #[error("the protected header lacks `{0}`")]
+    Lacks(&'static str),
     /// The cipher suite could not seal the message.
     #[error("the message could not be sealed: {0}")]
     Sealing(String),
@@ -140,8 +150,10 @@ impl DidcommError {
             | Self::TooOld { .. }
             | Self::FromTheFuture { .. }
             | Self::LivesTooLong { .. } => "e.m.req.time",
-            Self::Did(_) => "e.m.did",
-            Self::Malformed { .. } | Self::Unprotected | Self::Nesting => "e.m.msg",
+            Self::Did(_) | Self::Resolve(_) => "e.m.did",
+            Self::Malformed { .. } | Self::Lacks(_) | Self::Unprotected | Self::Nesting => {
+                "e.m.msg"
+            }
             Self::Unsupported { .. }
             | Self::WrongRecipient { .. }
             | Self::NotAddressed { .. }
@@ -153,5 +165,54 @@ impl DidcommError {
             | Self::SenderRequired => "e.m.trust.crypto",
             Self::Sealing(_) => "e.m.me",
         }
+    }
+
+    /// What the sender is told. It names nothing from inside the envelope: anybody may have posted it.
+    #[must_use]
+    pub fn problem(&self) -> Problem {
+        let hint = match self {
+            Self::Lacks(member) => Some(format!(
+                "its protected header lacks `{member}`, which DIDComm v2 requires"
+            )),
+            Self::Malformed { part, .. } => Some(format!("malformed {part}")),
+            Self::Unsupported { header, .. } => Some(format!("its `{header}` is not supported")),
+            Self::Unprotected => Some(self.to_string()),
+            Self::Resolve(ResolveError::Elsewhere { .. }) => {
+                Some("a did:web is looked up only for a contact of the recipient".to_owned())
+            }
+            Self::Resolve(ResolveError::NoKey { curve, relation }) => Some(format!(
+                "the sender's document lists no such {curve} key under `{relation}`"
+            )),
+            Self::Resolve(_) => {
+                Some("the sender is no sound did:key, did:peer, did:jwk or did:web".to_owned())
+            }
+            _ => None,
+        };
+        Problem {
+            code: self.problem_code(),
+            hint,
+        }
+    }
+}
+
+/// Why a message was not accepted, fit to be told to a stranger.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    /// The DIDComm problem code.
+    pub code: &'static str,
+    /// What the sender can change, where that gives nothing away.
+    pub hint: Option<String>,
+}
+
+impl From<&'static str> for Problem {
+    fn from(code: &'static str) -> Self {
+        Self { code, hint: None }
+    }
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.code)?;
+        self.hint.iter().try_for_each(|hint| write!(f, ": {hint}"))
     }
 }

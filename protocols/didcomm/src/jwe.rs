@@ -14,12 +14,17 @@ use affinidi_messaging_didcomm::{
     },
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use pagi_messages::{Did, SigningIdentity};
+use pagi_messages::SigningIdentity;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
-use crate::{ENCRYPTED, error::DidcommError, header::Header};
+use crate::{
+    AnyDid, ENCRYPTED,
+    error::DidcommError,
+    header::Header,
+    party::{AgreementKey, Party},
+};
 
 /// Most recipients of one envelope; all are keys of one DID.
 const MAX_RECIPIENTS: usize = 32;
@@ -57,15 +62,21 @@ pub(crate) struct Opened {
     pub(crate) sender_kid: Option<String>,
 }
 
-/// Encrypts `plaintext` for `recipient`, authenticated by `sender` where there is one.
+/// Encrypts `plaintext` for each of `keys`, authenticated by `sender` where there is one.
 pub(crate) fn seal(
     plaintext: &[u8],
     sender: Option<&SigningIdentity>,
-    recipient: &Did,
+    keys: &[AgreementKey],
 ) -> Result<String, DidcommError> {
-    let kid = recipient.agreement_key_id()?;
-    let key = PublicKeyAgreement::X25519(recipient.agreement_key()?);
-    let recipients = [(kid.as_str(), &key)];
+    let public: Vec<_> = keys
+        .iter()
+        .map(|one| PublicKeyAgreement::X25519(one.key))
+        .collect();
+    let recipients: Vec<_> = keys
+        .iter()
+        .map(|one| one.id.as_str())
+        .zip(&public)
+        .collect();
     let sealed = match sender {
         Some(sender) => encrypt::authcrypt(
             plaintext,
@@ -83,18 +94,26 @@ pub(crate) fn secret_of(identity: &SigningIdentity) -> PrivateKeyAgreement {
     PrivateKeyAgreement::X25519(*identity.x25519_secret())
 }
 
-/// The DID and the X25519 key that the key id of a did:key names (`did:key:z6Mk…#z6LS…`).
-pub(crate) fn sender_of(kid: &str) -> Result<(Did, PublicKeyAgreement), DidcommError> {
-    let did = kid.split('#').next().unwrap_or_default();
-    let did: Did = did.parse()?;
-    if did.agreement_key_id()? != kid {
-        return Err(DidcommError::malformed(
-            "skid",
-            "it is not the key agreement key of its DID",
-        ));
+/// The DID and the X25519 key that a key id names. `fetched` is as in [`Party::of`].
+pub(crate) fn sender_of(
+    kid: &str,
+    fetched: &[Party],
+) -> Result<(AnyDid, PublicKeyAgreement), DidcommError> {
+    let did = AnyDid::of_key(kid)?;
+    let keys = agreement_keys(&Party::of(&did, fetched)?, Some(kid))?;
+    let key = keys.first().ok_or(DidcommError::Undecryptable)?;
+    Ok((did, PublicKeyAgreement::X25519(key.key)))
+}
+
+/// As [`Party::agreement_keys`], and a `did:key` of small order is refused.
+pub(crate) fn agreement_keys(
+    party: &Party,
+    kid: Option<&str>,
+) -> Result<Vec<AgreementKey>, DidcommError> {
+    if let Some(did) = party.did().key() {
+        did.agreement_key()?;
     }
-    let key = PublicKeyAgreement::X25519(did.agreement_key()?);
-    Ok((did, key))
+    Ok(party.agreement_keys(kid)?)
 }
 
 /// Opens an envelope with the key `kid`. `sender_key` resolves the key id of an authenticated sender; it
@@ -107,9 +126,11 @@ pub(crate) fn open(
     secret: &PrivateKeyAgreement,
     sender_key: impl FnOnce(&str) -> Result<PublicKeyAgreement, DidcommError>,
 ) -> Result<Option<Opened>, DidcommError> {
-    let envelope: Envelope = serde_json::from_str(packed)
-        .map_err(|error| DidcommError::malformed("encrypted envelope", error))?;
-    let (sender_kid, content) = check_headers(&envelope)?;
+    let read = serde_json::from_str::<Envelope>(packed)
+        .map_err(|error| DidcommError::malformed("encrypted envelope", error))
+        .and_then(|envelope| Ok((check_headers(&envelope)?, envelope)));
+    let ((sender_kid, content), envelope) =
+        read.map_err(|error| lacking(packed).map_or(error, DidcommError::Lacks))?;
     let Some(recipient) = envelope
         .recipients
         .iter()
@@ -138,6 +159,18 @@ pub(crate) fn open(
         plaintext: opened.plaintext,
         sender_kid,
     }))
+}
+
+/// A member that the protected header must have and lacks. That helps a sender more than what follows from it.
+fn lacking(packed: &str) -> Option<&'static str> {
+    let envelope: Value = serde_json::from_str(packed).ok()?;
+    let header = URL_SAFE_NO_PAD
+        .decode(envelope["protected"].as_str()?)
+        .ok()?;
+    let header: Map<String, Value> = serde_json::from_slice(&header).ok()?;
+    ["apv", "epk", "alg", "enc"]
+        .into_iter()
+        .find(|name| !header.contains_key(*name))
 }
 
 /// The protected header, and how the content is encrypted, where it is not with A256CBC-HS512.
@@ -269,7 +302,7 @@ mod tests {
         let identity = SigningIdentity::from_seed(&[7; 32]);
         let other = SigningIdentity::from_seed(&[8; 32]);
         let kid = identity.did().agreement_key_id().unwrap();
-        assert_eq!(&sender_of(&kid).unwrap().0, identity.did());
+        assert_eq!(&sender_of(&kid, &[]).unwrap().0, identity.did());
         let foreign = other.did().agreement_key_id().unwrap();
         let foreign = foreign.split('#').nth(1).unwrap();
         for bad in [
@@ -280,7 +313,7 @@ mod tests {
             "did:example:alice#key-1".to_owned(),
             String::new(),
         ] {
-            assert!(sender_of(&bad).is_err(), "{bad}");
+            assert!(sender_of(&bad, &[]).is_err(), "{bad}");
         }
     }
 }

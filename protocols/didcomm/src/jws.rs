@@ -1,11 +1,11 @@
-//! The signed layer: JWS in general JSON form (RFC 7515 section 7.2.1) with one EdDSA signature.
+//! The signed layer: JWS in general or flattened JSON form (RFC 7515 section 7.2) with one EdDSA signature.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use multibase::Base;
 use pagi_messages::{Did, SigningIdentity};
 use serde::{Deserialize, Serialize};
 
-use crate::{SIGNED, error::DidcommError, header::Header};
+use crate::{AnyDid, Party, Purpose, SIGNED, error::DidcommError, header::Header};
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -23,6 +23,16 @@ struct Entry {
     signature: String,
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Flattened {
+    payload: String,
+    protected: String,
+    #[serde(default)]
+    header: Option<EntryHeader>,
+    signature: String,
+}
+
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct EntryHeader {
@@ -33,7 +43,7 @@ struct EntryHeader {
 #[derive(Debug)]
 pub(crate) struct Opened {
     pub(crate) payload: Vec<u8>,
-    pub(crate) signer: Did,
+    pub(crate) signer: AnyDid,
 }
 
 /// Signs `payload` as `signer`. The key id stands in the protected header, and once more in the
@@ -57,26 +67,41 @@ pub(crate) fn seal(payload: &[u8], signer: &SigningIdentity) -> Result<String, D
     serde_json::to_string(&envelope).map_err(|error| DidcommError::Sealing(error.to_string()))
 }
 
-/// The DID whose signing key a key id names (`did:key:z6Mk…#z6Mk…`).
-pub(crate) fn signer_of(kid: &str) -> Result<Did, DidcommError> {
-    let did: Did = kid.split('#').next().unwrap_or_default().parse()?;
-    if did.signing_key_id() != kid {
-        return Err(DidcommError::malformed(
-            "kid",
-            "it is not the signing key of its DID",
-        ));
-    }
-    Ok(did)
+/// The key that a key id names, where its DID signs messages with it. `fetched` is as in [`Party::of`].
+pub(crate) fn signer_of(kid: &str, fetched: &[Party]) -> Result<Did, DidcommError> {
+    let party = Party::of(&AnyDid::of_key(kid)?, fetched)?;
+    Ok(party.signing_key(kid, Purpose::Authentication)?)
 }
 
-/// Verifies the one signature of an envelope. `signer` resolves the key id to the DID whose key it is.
+/// Reads an envelope in either form; DIDComm v2.1, section "DIDComm Signed Messages", requires both.
+fn read(packed: &str) -> serde_json::Result<Envelope> {
+    serde_json::from_str(packed).or_else(|error| {
+        let flat: Flattened = serde_json::from_str(packed).map_err(|_| error)?;
+        let Flattened {
+            payload,
+            protected,
+            header,
+            signature,
+        } = flat;
+        let signatures = vec![Entry {
+            protected,
+            header,
+            signature,
+        }];
+        Ok(Envelope {
+            payload,
+            signatures,
+        })
+    })
+}
+
+/// Verifies the one signature of an envelope. `signer` resolves the key id to its key.
 pub(crate) fn open(
     packed: &str,
     signer: impl FnOnce(&str) -> Result<Did, DidcommError>,
 ) -> Result<Opened, DidcommError> {
     let part = "signed envelope";
-    let envelope: Envelope =
-        serde_json::from_str(packed).map_err(|error| DidcommError::malformed(part, error))?;
+    let envelope = read(packed).map_err(|error| DidcommError::malformed(part, error))?;
     let [entry] = envelope.signatures.as_slice() else {
         return Err(DidcommError::malformed(
             part,
@@ -112,7 +137,10 @@ pub(crate) fn open(
     let payload = URL_SAFE_NO_PAD
         .decode(&envelope.payload)
         .map_err(|error| DidcommError::malformed(part, error))?;
-    Ok(Opened { payload, signer })
+    Ok(Opened {
+        payload,
+        signer: AnyDid::of_key(kid)?,
+    })
 }
 
 #[cfg(test)]
@@ -151,7 +179,7 @@ mod tests {
     fn a_key_id_that_is_not_the_signing_key_is_refused() {
         let identity = SigningIdentity::from_seed(&[7; 32]);
         assert_eq!(
-            &signer_of(&identity.did().signing_key_id()).unwrap(),
+            &signer_of(&identity.did().signing_key_id(), &[]).unwrap(),
             identity.did()
         );
         for bad in [
@@ -159,7 +187,7 @@ mod tests {
             identity.did().agreement_key_id().unwrap(),
             "did:example:alice#key-1".to_owned(),
         ] {
-            assert!(signer_of(&bad).is_err(), "{bad}");
+            assert!(signer_of(&bad, &[]).is_err(), "{bad}");
         }
     }
 
@@ -168,11 +196,11 @@ mod tests {
         let signer = SigningIdentity::from_seed(&[7; 32]);
         let other = SigningIdentity::from_seed(&[8; 32]).did().signing_key_id();
         let packed = seal(b"{}", &signer).unwrap();
-        assert!(open(&packed, signer_of).is_ok());
+        assert!(open(&packed, |kid| signer_of(kid, &[])).is_ok());
         let mut bent: Value = serde_json::from_str(&packed).unwrap();
         bent["signatures"][0]["header"]["kid"] = other.into();
         assert!(matches!(
-            open(&bent.to_string(), signer_of),
+            open(&bent.to_string(), |kid| signer_of(kid, &[])),
             Err(DidcommError::Malformed { .. })
         ));
     }

@@ -1,4 +1,4 @@
-//! DIDComm v2 between `did:key` identities, as pure data: what goes into an envelope, and what may come
+//! DIDComm v2, as pure data: what goes into an envelope, and what may come
 //! out of one. That none comes in twice is the inbox's part: [`Unpacked::valid_until_s`] says for how long
 //! it has to remember a message.
 //!
@@ -10,30 +10,38 @@
 //! - [`envelope`]: [`pack`] and [`unpack`], with the rules on who may be believed;
 //! - [`receipt`]: the recipient's signed word on what became of a message;
 //! - [`mod@resolve`]: documents of DIDs that hold theirs;
+//! - [`party`] and [`route`]: the keys and the endpoint in a document;
 //! - [`protocols`]: trust ping, discover features, basic message, problem report, and research
 //!   coordination.
 //!
-//! Source: DIDComm Messaging v2.1 (Decentralized Identity Foundation). Only X25519 and Ed25519 keys of
-//! `did:key` are spoken. What is sent is encrypted with A256CBC-HS512, which every DIDComm agent must
+//! Source: DIDComm Messaging v2.1 (Decentralized Identity Foundation). Only X25519 and Ed25519 keys
+//! are spoken, and our own side is always a `did:key`.
+//! What is sent is encrypted with A256CBC-HS512, which every DIDComm agent must
 //! know; anonymous envelopes with A256GCM or XC20P are understood as well.
 
+mod any_did;
 pub mod envelope;
 pub mod error;
 mod header;
 mod jwe;
 mod jws;
 pub mod message;
+pub mod party;
 pub mod protocols;
 pub mod receipt;
 pub mod resolve;
+pub mod route;
 
-pub use envelope::{Limits, Packing, Unpacked, media_type, pack, unpack};
-pub use error::DidcommError;
+pub use any_did::AnyDid;
+pub use envelope::{Limits, Packing, Unpacked, media_type, pack, pack_for, unpack, unpack_with};
+pub use error::{DidcommError, Problem};
 pub use message::{Attachment, AttachmentData, Headers, Message};
+pub use party::{Party, Purpose};
 pub use protocols::{
     BasicMessage, Content, DiscoverFeatures, Forward, Pickup, ProblemReport, Research, TrustPing,
 };
 pub use receipt::{Fate, Receipt, ReceiptError};
+pub use route::Route;
 
 /// Media type of a plaintext message.
 pub const PLAIN: &str = "application/didcomm-plain+json";

@@ -1,10 +1,9 @@
 //! The plaintext message (DIDComm v2.1, sections "Message Headers" and "Attachments").
 
-use pagi_messages::Did;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::{PLAIN, error::DidcommError, same_media_type};
+use crate::{AnyDid, PLAIN, error::DidcommError, same_media_type};
 
 /// Longest message id and thread id, in bytes.
 const MAX_ID: usize = 256;
@@ -22,9 +21,9 @@ pub struct Message {
     /// Message type URI, e.g. `https://didcomm.org/basicmessage/2.0/message`.
     pub type_: String,
     /// The sender. Believe it only in a message that came out of [`crate::unpack`].
-    pub from: Option<Did>,
+    pub from: Option<AnyDid>,
     /// The recipients; empty where the message names none.
-    pub to: Vec<Did>,
+    pub to: Vec<AnyDid>,
     /// The thread this belongs to; absent in the message that opens a thread.
     pub thid: Option<String>,
     /// The thread that gave rise to this one.
@@ -114,9 +113,9 @@ pub struct Headers {
     /// See [`Message::id`]; the caller draws it (a UUID, say).
     pub id: String,
     /// See [`Message::from`].
-    pub from: Option<Did>,
+    pub from: Option<AnyDid>,
     /// See [`Message::to`].
-    pub to: Vec<Did>,
+    pub to: Vec<AnyDid>,
     /// See [`Message::thid`].
     pub thid: Option<String>,
     /// See [`Message::pthid`].
@@ -130,11 +129,16 @@ pub struct Headers {
 impl Headers {
     /// A message of its own thread from `from` to `to`, made at `now_s` (seconds since 1970).
     #[must_use]
-    pub fn new(id: impl Into<String>, from: &Did, to: &Did, now_s: u64) -> Self {
+    pub fn new(
+        id: impl Into<String>,
+        from: impl Into<AnyDid>,
+        to: impl Into<AnyDid>,
+        now_s: u64,
+    ) -> Self {
         Self {
             id: id.into(),
-            from: Some(from.clone()),
-            to: vec![to.clone()],
+            from: Some(from.into()),
+            to: vec![to.into()],
             thid: None,
             pthid: None,
             created_time: Some(now_s),
@@ -144,10 +148,15 @@ impl Headers {
 
     /// An answer by `from` in the thread of `message`, addressed to its sender where it has one.
     #[must_use]
-    pub fn reply(id: impl Into<String>, message: &Message, from: &Did, now_s: u64) -> Self {
+    pub fn reply(
+        id: impl Into<String>,
+        message: &Message,
+        from: impl Into<AnyDid>,
+        now_s: u64,
+    ) -> Self {
         Self {
             id: id.into(),
-            from: Some(from.clone()),
+            from: Some(from.into()),
             to: message.from.iter().cloned().collect(),
             thid: Some(message.thread().to_owned()),
             pthid: None,
@@ -191,9 +200,9 @@ struct Wire {
     #[serde(rename = "type")]
     type_: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    from: Option<Did>,
+    from: Option<AnyDid>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    to: Vec<Did>,
+    to: Vec<AnyDid>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     thid: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -269,8 +278,7 @@ impl Message {
     /// The message in a JSON text. It proves nothing about its sender: use [`crate::unpack`].
     ///
     /// # Errors
-    /// [`DidcommError::Malformed`] where it is not a DIDComm plaintext message, or names a DID other than
-    /// an Ed25519 `did:key`.
+    /// [`DidcommError::Malformed`] where it is not a DIDComm plaintext message.
     pub fn from_json(json: &[u8]) -> Result<Self, DidcommError> {
         let wire: Wire = serde_json::from_slice(json)
             .map_err(|error| DidcommError::malformed("message", error))?;
@@ -328,7 +336,7 @@ impl Message {
 
 #[cfg(test)]
 mod tests {
-    use pagi_messages::SigningIdentity;
+    use pagi_messages::{Did, SigningIdentity};
     use serde_json::json;
 
     use super::*;
@@ -367,7 +375,7 @@ mod tests {
             ("type", json!("no-slash")),
             ("type", json!("a/ b")),
             ("typ", json!("application/json")),
-            ("from", json!("did:web:example.org")),
+            ("from", json!("did:web:a b")),
             ("to", json!("not a list")),
             ("to", json!(["did:key:z"])),
             ("thid", json!("")),

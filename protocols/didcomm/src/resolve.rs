@@ -1,6 +1,8 @@
-//! DID documents found without a network: `did:key`, and `did:peer` of the methods 0, 2 and 4 (Peer DID
+//! DID documents found without a network: `did:key`, `did:jwk`, and `did:peer` of the methods 0, 2 and 4 (Peer DID
 //! Method Specification), whose identifiers hold their documents. A `did:web` says where its document
-//! is; whoever fetched one has it checked here.
+//! is; the caller fetches it and has it checked here.
+
+mod jwk;
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use multibase::Base;
@@ -8,13 +10,15 @@ use pagi_messages::Did;
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
+use crate::AnyDid;
+
 /// Longest identifier that is looked at, bytes.
 pub const MAX_DID: usize = 16 * 1024;
 /// Most keys and services of a `did:peer:2`.
 const MAX_ELEMENTS: usize = 64;
 /// Multicodec prefixes: Ed25519 and X25519 public keys, and JSON.
-const ED25519: [u8; 2] = [0xed, 0x01];
-const X25519: [u8; 2] = [0xec, 0x01];
+pub(crate) const ED25519: [u8; 2] = [0xed, 0x01];
+pub(crate) const X25519: [u8; 2] = [0xec, 0x01];
 const JSON: [u8; 2] = [0x80, 0x04];
 /// Multihash prefix of a SHA-256.
 const SHA2_256: [u8; 2] = [0x12, 0x20];
@@ -32,18 +36,28 @@ pub enum ResolveError {
     },
     /// The method is not spoken here.
     #[error(
-        "DIDs of the method `{0}` are not resolved here; did:key, did:peer:0, 2 and 4, and did:web are"
+        "DIDs of the method `{0}` are not resolved here; did:key, did:jwk, did:peer:0, 2 and 4, and did:web are"
     )]
     UnknownMethod(String),
     /// The document is on a web server.
     #[error("its document is at {url}; fetch it and have it checked")]
     Elsewhere {
+        /// The `did:web`.
+        did: AnyDid,
         /// Where.
         url: String,
     },
     /// The document is another's.
     #[error("the document is that of `{0}`")]
     Foreign(String),
+    /// The document does not list the key for this purpose, or lists a key of another kind.
+    #[error("its document lists no such {curve} key under `{relation}`")]
+    NoKey {
+        /// The kind of key that is needed.
+        curve: &'static str,
+        /// The purpose, as the document names it.
+        relation: &'static str,
+    },
 }
 
 fn malformed(method: &'static str, reason: &'static str) -> ResolveError {
@@ -76,7 +90,11 @@ pub fn resolve(did: &str) -> Result<Value, ResolveError> {
                 did.chars().take("did:peer:X".len()).collect(),
             )),
         },
-        "web" => Err(ResolveError::Elsewhere { url: web_url(did)? }),
+        "jwk" => jwk::document(did, rest),
+        "web" => Err(ResolveError::Elsewhere {
+            url: web_url(did)?,
+            did: did.parse()?,
+        }),
         other => Err(ResolveError::UnknownMethod(
             other.chars().take(32).collect(),
         )),
@@ -104,7 +122,9 @@ pub fn web_url(did: &str) -> Result<String, ResolveError> {
     let path: Vec<&str> = parts.collect();
     let plain = |part: &&str| {
         let letters = |c: char| c.is_ascii_alphanumeric() || "-._~%".contains(c);
-        !part.is_empty() && !matches!(*part, "." | "..") && part.chars().all(letters)
+        // A URL parser takes an escaped dot for a dot.
+        let dots = part.to_ascii_lowercase().replace("%2e", ".");
+        !matches!(dots.as_str(), "" | "." | "..") && part.chars().all(letters)
     };
     if !path.iter().all(plain) {
         return Err(bad("its path has a part that is not plain"));
@@ -234,7 +254,7 @@ fn key_prefix(key: &str) -> Option<[u8; 2]> {
 fn service(text: &str) -> Result<Value, ResolveError> {
     let bad = |reason| malformed("did:peer:2", reason);
     let bytes = URL_SAFE_NO_PAD
-        .decode(text)
+        .decode(text.trim_end_matches('='))
         .map_err(|_| bad("a service is not base64url"))?;
     let value: Value = serde_json::from_slice(&bytes).map_err(|_| bad("a service is not JSON"))?;
     if !matches!(value, Value::Object(_)) {
@@ -409,7 +429,10 @@ mod tests {
         ] {
             assert_eq!(
                 resolve(did),
-                Err(ResolveError::Elsewhere { url: url.into() })
+                Err(ResolveError::Elsewhere {
+                    did: did.parse().unwrap(),
+                    url: url.into()
+                })
             );
         }
         for bad in [
@@ -444,7 +467,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_did_makes_the_reader_panic(
-            method in prop::sample::select(vec!["key:z", "peer:0z", "peer:2.", "peer:2.S", "peer:4z", "web:", ""]),
+            method in prop::sample::select(vec!["key:z", "peer:0z", "peer:2.", "peer:2.S", "peer:4z", "jwk:", "web:", ""]),
             name in "\\PC{0,80}",
         ) {
             let _ = resolve(&format!("did:{method}{name}"));

@@ -171,7 +171,7 @@ pub const TARGETS: &[Target] = &[
     target("did", "did:key identifiers", names::did_seeds, names::did),
     target(
         "did-document",
-        "DIDs that hold their documents: did:peer beside did:key",
+        "DIDs that hold their documents: did:key, did:peer and did:jwk",
         messages::resolve_seeds,
         messages::resolve,
     ),
@@ -252,6 +252,12 @@ pub const TARGETS: &[Target] = &[
         "verifiable credentials and their proofs",
         credentials::seeds,
         credentials::check,
+    ),
+    target(
+        "foreign_credential",
+        "credentials of others: JSON-LD and canonical RDF",
+        credentials::foreign_seeds,
+        credentials::foreign,
     ),
     target(
         "lending",

@@ -3,7 +3,10 @@
 use axum::{Json, extract::State};
 use pagi_api::{
     messages::{ChangeContacts, Contacts},
-    trust::{AddCredential, CredentialView, GiveOrder, Halt, IssueCredential, RotatedKey},
+    trust::{
+        AddContext, AddCredential, ContextView, CredentialView, GiveOrder, Halt, IssueCredential,
+        RotatedKey,
+    },
 };
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -72,6 +75,19 @@ pub(super) fn routes() -> Vec<Route> {
                 "Take a credential back that a twin of this node issued",
             )
             .gives::<CredentialView>(),
+        Route::get("/credentials/contexts", contexts)
+            .about(TAG, "List the JSON-LD contexts kept here")
+            .gives::<Vec<ContextView>>(),
+        Route::post("/credentials/contexts", add_context)
+            .about(TAG, "Keep a JSON-LD context for credentials of others")
+            .detail("The tool `vc_verify` uses it. No context is ever fetched.")
+            .takes::<AddContext>(
+                r#"{"url":"https://example.org/v1","document":{"@context":{"boat":"https://example.org/boat"}}}"#,
+            )
+            .gives::<ContextView>(),
+        Route::delete("/credentials/contexts/{id}", remove_context)
+            .about(TAG, "Remove a JSON-LD context")
+            .gives::<ContextView>(),
         Route::get("/reputation", explain)
             .about(TAG, "Show how far a DID is believed, and why")
             .query::<Whom>()
@@ -139,6 +155,24 @@ async fn issue(
     JsonObject(request): JsonObject<IssueCredential>,
 ) -> Result<Json<Value>, Failure> {
     Ok(Json(api.node.issue_credential(request).await?))
+}
+
+async fn contexts(State(api): State<Api>) -> Result<Json<Vec<ContextView>>, Failure> {
+    Ok(Json(api.node.contexts().await?))
+}
+
+async fn add_context(
+    State(api): State<Api>,
+    JsonObject(request): JsonObject<AddContext>,
+) -> Result<Json<ContextView>, Failure> {
+    Ok(Json(api.node.add_context(request).await?))
+}
+
+async fn remove_context(
+    State(api): State<Api>,
+    Segment(id): Segment,
+) -> Result<Json<ContextView>, Failure> {
+    Ok(Json(api.node.remove_context(&id).await?))
 }
 
 async fn revoke(

@@ -4,7 +4,10 @@ use async_trait::async_trait;
 use pagi_api::{
     ApiError, Node,
     messages::{ChangeContacts, Contacts},
-    trust::{AddCredential, CredentialView, GiveOrder, Halt, IssueCredential, RotatedKey, Trust},
+    trust::{
+        AddContext, AddCredential, ContextView, CredentialView, GiveOrder, Halt, IssueCredential,
+        RotatedKey, Trust,
+    },
 };
 use serde_json::{Value, json};
 
@@ -15,6 +18,10 @@ fn credential(document: Value) -> CredentialView {
         "id": "c1", "issuer": "did:key:z6Mk", "subject": "did:key:z6Mk", "type": "x",
         "status": "valid", "own": true, "public": false, "document": document,
     }))
+}
+
+fn context(url: &str) -> ContextView {
+    shape(json!({"id": "c1", "url": url, "bytes": 2}))
 }
 
 #[async_trait]
@@ -83,6 +90,20 @@ impl Trust for FakeNode {
     async fn revoke_credential(&self, _: &str) -> Result<CredentialView, ApiError> {
         self.wrote("revoke_credential");
         Ok(credential(json!({})))
+    }
+
+    async fn contexts(&self) -> Result<Vec<ContextView>, ApiError> {
+        Ok(vec![context("https://example.org/v1")])
+    }
+
+    async fn add_context(&self, request: AddContext) -> Result<ContextView, ApiError> {
+        self.wrote("add_context");
+        Ok(context(&request.url))
+    }
+
+    async fn remove_context(&self, _id: &str) -> Result<ContextView, ApiError> {
+        self.wrote("remove_context");
+        Ok(context("https://example.org/v1"))
     }
 
     async fn explain(&self, did: &str) -> Result<Value, ApiError> {

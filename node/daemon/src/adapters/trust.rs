@@ -1,9 +1,9 @@
 //! The native tools of twins that deal with one another: private messages and credentials.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use pagi_api::messages::SendMessage;
-use pagi_credentials::Claims;
+use pagi_credentials::{Claims, foreign::is_foreign};
 use pagi_messages::Did;
 use pagi_plugin_host::ToolError;
 use pagi_trust::Doubt;
@@ -25,7 +25,7 @@ pub(super) fn tools(mind: &Mind, board: &Arc<Board>) -> [Native; 4] {
         send_message(mind.clone()),
         get_inbox(mind.clone()),
         issue(mind.clone(), board.clone()),
-        verify_credential(board.clone()),
+        verify_credential(mind.clone(), board.clone()),
     ]
 }
 
@@ -191,21 +191,32 @@ fn issue(mind: Mind, board: Arc<Board>) -> Native {
     )
 }
 
-fn verify_credential(board: Arc<Board>) -> Native {
+fn verify_credential(mind: Mind, board: Arc<Board>) -> Native {
     #[derive(Deserialize)]
     struct In {
         credential: Value,
+        #[serde(default)]
+        contexts: BTreeMap<String, Value>,
     }
     native(
         "vc_verify",
         "Verifies a verifiable credential: signature, issuer, terms, dates and revocation",
         json!({"type": "object", "required": ["credential"], "properties": {
-            "credential": {"description": "the credential"}}}),
+            "credential": {"description": "the credential"},
+            "contexts": {"type": "object", "description": "JSON-LD context documents by URL"}}}),
         READS,
-        move |_, parameters| {
-            let board = board.clone();
+        move |caller, parameters| {
+            let (mind, board) = (mind.clone(), board.clone());
             async move {
                 let input: In = read(parameters)?;
+                if is_foreign(&input.credential) {
+                    // A twin may act for a stranger, so only the user has a did:web fetched.
+                    let fetch = |did| async move { mind.fetch_party(&did).await };
+                    let fetch = caller.twin_id.is_none().then_some(fetch);
+                    let foreign = &board.credentials.foreign;
+                    let verdict = foreign.verdict(input.credential, input.contexts, fetch);
+                    return verdict.await.map_err(failed);
+                }
                 Ok(match board.check(&input.credential).await {
                     Ok(verified) => json!({"valid": true, "issuer": verified.issuer,
                         "subject": verified.subject, "type": verified.claims.type_name()}),

@@ -20,7 +20,7 @@ use pagi_store::{AuditRecord, Batch, InboxMessage, OutboxMessage, TwinRecord};
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{ANSWER_LIFE_S, ANSWERED_UP_TO, LIFE_S, MOST_MESSAGES, seal};
+use super::{ANSWER_LIFE_S, ANSWERED_UP_TO, Address, LIFE_S, MOST_MESSAGES};
 use crate::{error::TwinError, guest::Guest, mind::Mind};
 
 /// Tools that only read, but read what is the twin's own.
@@ -35,6 +35,8 @@ pub(super) struct Asked<'a> {
     pub(super) twin: &'a TwinRecord,
     pub(super) identity: &'a SigningIdentity,
     pub(super) message: &'a Message,
+    /// Where an answer goes; without it none is given.
+    pub(super) sender: Option<Address>,
     /// Whether the sender's research questions are answered.
     pub(super) allowed: bool,
     pub(super) now_ms: u64,
@@ -62,7 +64,7 @@ impl Mind {
             ),
             ..Answer::default()
         };
-        let Some(sender) = &asked.message.from else {
+        let Some(sender) = &asked.sender else {
             return Ok(answer);
         };
         let now_s = asked.now_ms / 1000;
@@ -133,17 +135,17 @@ impl Mind {
         &self,
         twin_id: &str,
         identity: &SigningIdentity,
-        to: &Did,
+        to: &Address,
         message: Message,
         life_s: u64,
     ) -> Result<OutboxMessage, TwinError> {
         let now = now_ms();
         Ok(OutboxMessage {
-            packed: seal(&message, Packing::HiddenAuthcrypt, identity, to)?,
+            packed: to.seal(&message, Packing::HiddenAuthcrypt, identity)?,
             id: message.id,
             twin_id: twin_id.to_owned(),
-            to: to.to_string(),
-            to_url: None,
+            to: to.did().to_string(),
+            to_url: to.url(),
             msg_type: message.type_,
             created_at: now_text(),
             expires_at_ms: now.saturating_add(life_s.saturating_mul(1000)),
@@ -242,6 +244,7 @@ impl Mind {
             .expires_at(now_s.saturating_add(LIFE_S));
         headers.thid = Some(question.thid.clone());
         let message = step.message(headers);
+        let to = Address::of_twin(&to)?;
         let outgoing = self.outgoing(&twin.twin_id, &identity, &to, message, LIFE_S)?;
         let audit = AuditRecord::new(now_text(), &twin.twin_id, "research_done", verdict)
             .about(from)

@@ -5,7 +5,8 @@ use pagi_api::{
     messages::{ChangeContacts, Contacts},
     now_text,
 };
-use pagi_messages::{Did, DidError};
+use pagi_didcomm::{AnyDid, resolve::ResolveError};
+use pagi_messages::Did;
 use pagi_store::{AuditRecord, Batch};
 use serde_json::json;
 
@@ -51,13 +52,18 @@ impl Mind {
         // Whoever is named by a key that was given up is meant by the one in force.
         let named = |dids: &[String]| -> Result<Vec<(String, String)>, TwinError> {
             let pair = |text: &String| -> Result<(String, String), TwinError> {
-                let did: Did = text
+                let did: AnyDid = text
                     .parse()
-                    .map_err(|error: DidError| TwinError::Invalid(error.to_string()))?;
-                Ok((text.clone(), self.current_did(&did)?.to_string()))
+                    .map_err(|error: ResolveError| TwinError::Invalid(error.to_string()))?;
+                Ok((text.clone(), self.current_of(&did)?.to_string()))
             };
             dids.iter().map(pair).collect()
         };
+        // A question is served as that of a guest, and guests are known by their key.
+        for did in &change.allow {
+            did.parse::<Did>()
+                .map_err(|error| TwinError::Invalid(error.to_string()))?;
+        }
         let lists = [
             (&mut contacts.blocked, &change.block, &change.unblock, true),
             (
@@ -98,9 +104,9 @@ impl Mind {
     }
 
     /// Whether `contacts` block `did`, by its own name or by that of a key that took its place.
-    pub(super) fn blocks(&self, contacts: &Contacts, did: &Did) -> Result<bool, TwinError> {
-        let lists = |did: &Did| contacts.blocked.iter().any(|one| one == did.as_str());
-        Ok(lists(did) || lists(&self.current_did(did)?))
+    pub(super) fn blocks(&self, contacts: &Contacts, did: &AnyDid) -> Result<bool, TwinError> {
+        let lists = |did: &AnyDid| contacts.blocked.iter().any(|one| one == did.as_str());
+        Ok(lists(did) || lists(&self.current_of(did)?))
     }
 
     /// Whether `did` is a contact of any twin of this node.
@@ -155,7 +161,7 @@ impl Mind {
     }
 
     /// Remembers that a twin writes to `did`, so that what comes back is no stranger's.
-    pub(super) async fn writes_to(&self, twin_id: &str, did: &Did) -> Result<(), TwinError> {
+    pub(super) async fn writes_to(&self, twin_id: &str, did: &AnyDid) -> Result<(), TwinError> {
         let known = |contacts: &Contacts| contacts.known.iter().any(|one| one == did.as_str());
         if known(&self.contacts_of(twin_id)?) {
             return Ok(());

@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 
 use pagi_api::{messages::MessageReceipt, now_ms, now_text};
-use pagi_didcomm::{Fate, Headers, Message, Receipt};
-use pagi_messages::{Did, EventType, Signed, cid_of};
+use pagi_didcomm::{AnyDid, Fate, Headers, Message, Receipt};
+use pagi_messages::{EventType, Signed, cid_of};
 use pagi_store::{AuditRecord, Batch, MessageFate, TwinRecord};
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
 use super::{
-    ANSWER_LIFE_S, LIFE_S, ReceiveError,
+    ANSWER_LIFE_S, Address, LIFE_S, ReceiveError,
     receive::{Carrier, open_whenever},
     recipients,
 };
@@ -55,8 +55,8 @@ impl Mind {
         if let Some((twin, letter)) = self.opened(packed)? {
             // One without a date is not late but malformed.
             let late = matches!(
-                taken.outcome,
-                Err(ReceiveError::Malformed("e.m.req.time")) if letter.created_time.is_some()
+                &taken.outcome,
+                Err(ReceiveError::Malformed(problem)) if problem.code == "e.m.req.time" && letter.created_time.is_some()
             );
             if late {
                 self.came_late(&twin, &letter, packed).await?;
@@ -99,6 +99,10 @@ impl Mind {
         let Some(sender) = letter.from.as_ref().filter(|_| letter.type_ != RECEIPT) else {
             return Ok(());
         };
+        // Other agents do not know these receipts.
+        let Some(to) = sender.key() else {
+            return Ok(());
+        };
         let known = self.is_known(&self.contacts_of(&twin.twin_id)?, sender);
         // The outbox is not for strangers to fill.
         let (most, life_s) = if known {
@@ -115,9 +119,9 @@ impl Mind {
             return Ok(());
         }
         let identity = self.inner.keys.twin(&twin.twin_id, &twin.did)?;
-        let to = self.current_did(sender)?;
+        let to = Address::of_twin(&self.current_did(&to)?)?;
         let now_s = now_ms() / 1000;
-        let mut headers = Headers::new(Uuid::new_v4().to_string(), identity.did(), &to, now_s)
+        let mut headers = Headers::new(Uuid::new_v4().to_string(), identity.did(), to.did(), now_s)
             .expires_at(now_s.saturating_add(LIFE_S));
         headers.thid = Some(letter.thread().to_owned());
         let body = Map::from_iter([
@@ -202,7 +206,7 @@ impl Mind {
         }
         let contacts = self.contacts_of(twin_id)?;
         let sender = letter.from.as_ref();
-        let from = sender.map(Did::as_str);
+        let from = sender.map(AnyDid::as_str);
         if let Some(sender) = sender
             && self.blocks(&contacts, sender)?
         {
@@ -232,7 +236,7 @@ impl Mind {
 
     /// Whether a message is in the inbox that is void by now, and so perhaps no longer remembered.
     fn is_in_inbox(&self, twin_id: &str, letter: &Message) -> Result<bool, TwinError> {
-        let from = letter.from.as_ref().map(Did::as_str);
+        let from = letter.from.as_ref().map(AnyDid::as_str);
         let inbox = self.store().inbox(twin_id, false, usize::MAX)?;
         let mut inbox = inbox.iter();
         Ok(inbox.any(|one| one.id == letter.id && one.from.as_deref() == from))

@@ -223,9 +223,8 @@ impl Mind {
     /// # Errors
     /// [`TwinError::Store`].
     pub(super) async fn attempt(&self, message: OutboxMessage) -> Result<Tried, TwinError> {
-        let to: Did = message.to.parse()?;
         let mut safe = false;
-        let (tried, held_by, last_error) = match self.transport(&to, &message).await {
+        let (tried, held_by, last_error) = match self.transport(&message).await {
             // The mailbox hands it out once the recipient is back, and the recipient says so. It is left
             // again all the same, for a mailbox may be lost; a receipt is not worth that.
             Ok(Delivered::Held { by, everywhere }) if message.msg_type != RECEIPT => {
@@ -290,12 +289,14 @@ impl Mind {
     }
 
     /// Brings a packed message to its recipient: here, where the twin lives here.
-    async fn transport(
-        &self,
-        to: &Did,
-        message: &OutboxMessage,
-    ) -> Result<Delivered, DeliveryError> {
+    async fn transport(&self, message: &OutboxMessage) -> Result<Delivered, DeliveryError> {
         let (url, packed) = (message.to_url.as_deref(), message.packed.as_str());
+        let Ok(to) = &message.to.parse::<Did>() else {
+            // It is no twin, so the swarm does not know it.
+            let url = url.ok_or_else(|| DeliveryError::Never("it has no endpoint".to_owned()))?;
+            self.inner.courier.post(url, packed).await?;
+            return Ok(Delivered::Stored);
+        };
         // It may have another key by now.
         let here = self
             .current_did(to)

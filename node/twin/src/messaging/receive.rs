@@ -5,7 +5,9 @@ use pagi_api::{
     messages::{Contacts, MessageReceipt},
     now_ms, now_text,
 };
-use pagi_didcomm::{Content, DidcommError, Fate, Limits, Message, Receipt, Unpacked, unpack};
+use pagi_didcomm::{
+    AnyDid, Content, DidcommError, Fate, Limits, Message, Receipt, Unpacked, unpack,
+};
 use pagi_messages::{Did, EventType, Signed, SigningIdentity};
 use pagi_policy::{Subject, Verdict};
 use pagi_store::{AuditRecord, Batch, InboxMessage, StoreError, TwinRecord};
@@ -141,29 +143,13 @@ impl Mind {
             max_bytes: MAX_PACKED_BYTES,
             ..Limits::default()
         };
-        let unpacked = unpack(packed, identity, now_s, &limits)
-            .and_then(|unpacked| Ok((Content::of(&unpacked.message)?, unpacked)));
-        let (content, unpacked) = match unpacked {
-            Ok(opened) => opened,
-            Err(DidcommError::Expired { .. } | DidcommError::TooOld { .. })
-                if self.came_in_time(twin_id, identity, packed)? =>
-            {
-                return Err(ReceiveError::Replayed);
-            }
-            Err(error) => {
-                tracing::debug!(twin_id, %error, "a message was not accepted");
-                return Err(match error {
-                    DidcommError::FromTheFuture { .. } => ReceiveError::Early,
-                    error => ReceiveError::Malformed(error.problem_code()),
-                });
-            }
-        };
+        let (content, unpacked) = self.read(twin_id, identity, packed, now_s, &limits).await?;
         // DIDComm lets a message bear no time: it counts as written when it came.
         let until_s = unpacked
             .valid_until_s
             .unwrap_or_else(|| now_s.saturating_add(limits.max_age_s));
         let sender = unpacked.message.from.as_ref();
-        let from = sender.map(Did::as_str);
+        let from = sender.map(AnyDid::as_str);
         if self.has_received(twin_id, &unpacked.message)? {
             return Err(ReceiveError::Replayed);
         }
@@ -201,7 +187,12 @@ impl Mind {
             .await?;
             return Err(ReceiveError::Refused(response));
         }
+        let address = match sender {
+            Some(sender) => self.answer_address(sender, known).await,
+            None => None,
+        };
         let asked = Asked {
+            sender: address,
             twin,
             identity,
             message: &unpacked.message,
@@ -225,9 +216,13 @@ impl Mind {
         let stored = match written {
             Ok(outcome) => outcome.messages,
             Err(StoreError::Duplicate { .. }) => return Err(ReceiveError::Replayed),
-            Err(StoreError::Stale { .. }) => return Err(ReceiveError::Malformed("e.m.req.time")),
+            Err(StoreError::Stale { .. }) => {
+                return Err(ReceiveError::Malformed("e.m.req.time".into()));
+            }
             Err(StoreError::Full { table: "inbox", .. }) => return Err(ReceiveError::Full),
-            Err(StoreError::Invalid { .. }) => return Err(ReceiveError::Malformed("e.m.msg")),
+            Err(StoreError::Invalid { .. }) => {
+                return Err(ReceiveError::Malformed("e.m.msg".into()));
+            }
             Err(error) => return Err(TwinError::from(error).into()),
         };
         if answers {
@@ -239,6 +234,33 @@ impl Mind {
             }
         }
         Ok(taken)
+    }
+
+    /// The message in an envelope for a twin, and what its protocol makes of it.
+    async fn read(
+        &self,
+        twin_id: &str,
+        identity: &SigningIdentity,
+        packed: &str,
+        now_s: u64,
+        limits: &Limits,
+    ) -> Result<(Content, Unpacked), ReceiveError> {
+        let opened = self.open(twin_id, identity, packed, now_s, limits).await?;
+        match opened.and_then(|unpacked| Ok((Content::of(&unpacked.message)?, unpacked))) {
+            Ok(opened) => Ok(opened),
+            Err(DidcommError::Expired { .. } | DidcommError::TooOld { .. })
+                if self.came_in_time(twin_id, identity, packed)? =>
+            {
+                Err(ReceiveError::Replayed)
+            }
+            Err(error) => {
+                tracing::debug!(twin_id, %error, "a message was not accepted");
+                Err(match error {
+                    DidcommError::FromTheFuture { .. } => ReceiveError::Early,
+                    error => ReceiveError::Malformed(error.problem()),
+                })
+            }
+        }
     }
 
     /// Whether a message that is void by now is remembered from the time when it was not.
@@ -255,16 +277,17 @@ impl Mind {
     }
 
     fn has_received(&self, twin_id: &str, message: &Message) -> Result<bool, TwinError> {
-        let from = message.from.as_ref().map(Did::as_str);
+        let from = message.from.as_ref().map(AnyDid::as_str);
         Ok(self.store().has_received(twin_id, from, &message.id)?)
     }
 
     /// Whether a twin with these contacts deals with `sender`: it wrote to it, answers it or believes it.
-    pub(super) fn is_known(&self, contacts: &Contacts, sender: &Did) -> bool {
+    pub(super) fn is_known(&self, contacts: &Contacts, sender: &AnyDid) -> bool {
         let mut listed = contacts.known.iter().chain(&contacts.research);
         let believed = || {
             let reputation = self.inner.reputation.get();
-            reputation.is_some_and(|reputation| reputation.of(sender) >= BELIEVED)
+            let twin = reputation.zip(sender.key());
+            twin.is_some_and(|(reputation, twin)| reputation.of(&twin) >= BELIEVED)
         };
         listed.any(|one| one == sender.as_str()) || believed()
     }
@@ -351,7 +374,7 @@ fn received(
 /// # Errors
 /// [`ReceiveError::Malformed`] for what is neither encrypted nor signed.
 pub fn recipients(packed: &str) -> Result<Vec<String>, ReceiveError> {
-    let malformed = || ReceiveError::Malformed("e.m.msg");
+    let malformed = || ReceiveError::Malformed("e.m.msg".into());
     let outside: Map<String, Value> = serde_json::from_str(packed).map_err(|_| malformed())?;
     let mut found: Vec<String> = Vec::new();
     let mut add = |did: &str| {
@@ -369,8 +392,7 @@ pub fn recipients(packed: &str) -> Result<Vec<String>, ReceiveError> {
         let to = inside["to"].as_array().into_iter().flatten();
         to.filter_map(Value::as_str).for_each(&mut add);
     } else {
-        // Neither encrypted nor signed.
-        return Err(malformed());
+        return Err(ReceiveError::Malformed(DidcommError::Unprotected.problem()));
     }
     Ok(found)
 }

@@ -6,7 +6,7 @@ use pagi_messages::Did;
 use pagi_store::{AuditRecord, Batch, InboxMessage};
 use uuid::Uuid;
 
-use super::{LIFE_S, packing, queued, seal};
+use super::{Address, LIFE_S, packing, queued};
 use crate::{Mind, TwinError};
 
 impl Mind {
@@ -54,11 +54,12 @@ impl Mind {
                 .map_err(|error| TwinError::Invalid(format!("to_did: {error}")))?,
         )?;
         let message = message(&to);
-        let packed = seal(&message, packing(Protection::default()), &identity, &to)?;
+        let address = Address::of_twin(&to)?;
+        let packed = address.seal(&message, packing(Protection::default()), &identity)?;
         let audit =
             AuditRecord::new(now_text(), twin_id, "message_sent", "allowed").about(to.as_str());
         Ok(batch
-            .outgoing(queued(&message, twin_id, &to, packed))
+            .outgoing(queued(&message, twin_id, &address, packed))
             .audit(audit))
     }
 

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod believed;
+mod foreign;
 mod tampered;
 mod vectors;
 

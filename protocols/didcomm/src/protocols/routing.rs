@@ -12,7 +12,7 @@ use crate::{
 
 /// The protocol without its version.
 pub const PROTOCOL: &str = "https://didcomm.org/routing";
-const FORWARD: &str = "https://didcomm.org/routing/2.0/forward";
+pub(crate) const FORWARD: &str = "https://didcomm.org/routing/2.0/forward";
 
 /// Pass this on.
 #[derive(Clone, Debug, PartialEq)]

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod bent;
+mod others;
 mod refused;
 mod round_trip;
 

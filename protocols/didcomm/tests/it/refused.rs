@@ -150,7 +150,7 @@ fn signer_and_sealer_must_be_one() {
 #[test]
 fn a_signed_message_cannot_be_passed_on_to_another() {
     let for_mallory = Message {
-        to: vec![mallory().did().clone()],
+        to: vec![mallory().did().into()],
         ..message()
     };
     let inner = pack(
@@ -368,7 +368,7 @@ fn packing_refuses_what_unpacking_would() {
             Err(DidcommError::MissingFrom)
         ));
         let elsewhere = Message {
-            to: vec![mallory().did().clone()],
+            to: vec![mallory().did().into()],
             ..message()
         };
         assert!(matches!(

@@ -53,7 +53,9 @@ fn each_packing_proves_what_it_should() {
         assert_eq!(unpacked.encrypted, encrypted, "{packing:?}");
         assert_eq!(
             unpacked.sender(),
-            (authenticated || signed).then(|| alice.did())
+            (authenticated || signed)
+                .then(|| alice.did().into())
+                .as_ref()
         );
         assert_eq!(unpacked.valid_until_s, Some(NOW + limits().max_age_s));
     }
@@ -180,7 +182,7 @@ fn a_ping_is_answered_over_the_wire() {
     );
     let response = unpack(&packed.unwrap(), &alice(), NOW, &limits()).unwrap();
     assert_eq!(response.message.thid.as_deref(), Some("p"));
-    assert_eq!(response.authenticated_sender.as_ref(), Some(bob().did()));
+    assert_eq!(response.authenticated_sender, Some(bob().did().into()));
 }
 
 #[test]

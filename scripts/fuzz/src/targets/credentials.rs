@@ -105,3 +105,31 @@ fn believed(credential: &Value, verified: &pagi_credentials::Verified, issuer: u
         assert!(verify(&bent, NOW_S).is_err(), "a bent credential passes");
     }
 }
+
+fn foreign_vectors() -> Value {
+    let text = include_str!("../../../../protocols/credentials/tests/data/foreign.json");
+    serde_json::from_str(text).expect("the vectors are JSON")
+}
+
+pub fn foreign_seeds() -> Vec<Vec<u8>> {
+    let vectors = foreign_vectors();
+    let signed = vectors["signed"].as_array().into_iter().flatten();
+    signed.map(|one| one.to_string().into_bytes()).collect()
+}
+
+pub fn foreign(data: &[u8]) -> bool {
+    let Ok(credential) = serde_json::from_slice::<Value>(data) else {
+        return false;
+    };
+    let given = |_: &str| Some(foreign_vectors()["context"].take());
+    let read = pagi_credentials::foreign::read(&credential, &given);
+    let Ok(said) = read.and_then(|read| read.verify(identity(1).did(), 1_800_000_000)) else {
+        return false;
+    };
+    // The key has signed the seeds alone.
+    assert_eq!(said.issuer, identity(1).did().as_str());
+    assert_eq!(said.subjects, ["did:example:ada"]);
+    assert_eq!(said.types, ["https://harbour.example/terms#BoatLicence"]);
+    assert!(verify(&credential, NOW_S).is_err(), "it counts as ours");
+    true
+}

@@ -159,7 +159,9 @@ pub fn resolve_seeds() -> Vec<Vec<u8>> {
     let service = "SeyJ0IjoiZG0iLCJzIjp7InVyaSI6Imh0dHA6Ly9leGFtcGxlLmNvbSIsInIiOltdfX0";
     let peer = format!("did:peer:2.V{}.E{agreement}.{service}", key.fingerprint());
     let single = format!("did:peer:0{}", key.fingerprint());
-    [key.to_string(), single, peer]
+    // {"kty":"OKP","crv":"X25519","x":"AA"}
+    let jwk = "did:jwk:eyJrdHkiOiJPS1AiLCJjcnYiOiJYMjU1MTkiLCJ4IjoiQUEifQ".to_owned();
+    [key.to_string(), single, peer, jwk]
         .map(String::into_bytes)
         .into()
 }
@@ -171,6 +173,15 @@ pub fn resolve(data: &[u8]) -> bool {
     match pagi_didcomm::resolve::resolve(text) {
         Ok(document) => {
             assert_eq!(document["id"], text, "the document of another");
+            if let Ok(party) = text
+                .parse()
+                .and_then(|did| pagi_didcomm::Party::of(&did, &[]))
+            {
+                let _ = pagi_didcomm::Route::to(&party, &[]);
+                for key in party.agreement_keys(None).unwrap_or_default() {
+                    assert!(key.id.starts_with(&format!("{text}#")), "a key of another");
+                }
+            }
             true
         }
         Err(_) => false,
@@ -203,7 +214,7 @@ pub fn plaintext(data: &[u8]) -> bool {
         let now = message.created_time.unwrap_or(NOW_S);
         if let Ok(unpacked) = unpack(&packed, &to, now, &limits) {
             assert_eq!(unpacked.message, message);
-            assert_eq!(unpacked.sender(), Some(sender.did()));
+            assert_eq!(unpacked.sender(), Some(&sender.did().into()));
         }
     }
     true

@@ -6,8 +6,8 @@ use pagi_api::{
     messages::{ChangeContacts, Contacts},
     now_ms,
     trust::{
-        AddCredential, Claim, CredentialView, GiveOrder, Halt, IssueCredential, OrderView,
-        RotatedKey, Trust,
+        AddContext, AddCredential, Claim, ContextView, CredentialView, GiveOrder, Halt,
+        IssueCredential, OrderView, RotatedKey, Trust,
     },
 };
 use pagi_credentials::Claims;
@@ -174,6 +174,18 @@ impl Trust for PagiNode {
         let (view, issuer) = self.board.credentials.revoke(id).await?;
         self.board.post_lists(&issuer).await?;
         Ok(view)
+    }
+
+    async fn contexts(&self) -> Result<Vec<ContextView>, ApiError> {
+        self.board.credentials.foreign.contexts()
+    }
+
+    async fn add_context(&self, request: AddContext) -> Result<ContextView, ApiError> {
+        self.board.credentials.foreign.add_context(request).await
+    }
+
+    async fn remove_context(&self, id: &str) -> Result<ContextView, ApiError> {
+        self.board.credentials.foreign.remove_context(id).await
     }
 
     async fn explain(&self, did: &str) -> Result<Value, ApiError> {
