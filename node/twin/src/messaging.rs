@@ -167,16 +167,12 @@ impl Mind {
                 .await?;
             return Err(TwinError::Refused(why));
         }
-        let address = self.address(&to, url.is_some(), Freshness::Now).await?;
+        let address = self.address_of(&to, url.is_some(), Freshness::Now).await?;
+        let packed = address.seal(&message, packing, &identity)?;
         let outgoing = OutboxMessage {
             to_url: url.or(address.url()),
             next_attempt_ms: now_ms().saturating_add(FIRST_TRY_MS),
-            ..queued(
-                &message,
-                twin_id,
-                &address,
-                address.seal(&message, packing, &identity)?,
-            )
+            ..queued(&message, twin_id, &address, packed)
         };
         let expires_at_ms = outgoing.expires_at_ms;
         self.writes_to(twin_id, &to).await?;

@@ -82,7 +82,7 @@ impl Mind {
 
     /// The address of a DID that the user named or the twin deals with. With `direct` the caller knows where to
     /// post, and the endpoint in the document is not used.
-    pub(super) async fn address(
+    pub(super) async fn address_of(
         &self,
         did: &AnyDid,
         direct: bool,
@@ -124,7 +124,7 @@ impl Mind {
     pub(super) async fn answer_address(&self, sender: &AnyDid, known: bool) -> Option<Address> {
         let address = match sender.key() {
             Some(twin) => Address::of_twin(&twin),
-            None if known => self.address(sender, false, Freshness::Recent).await,
+            None if known => self.address_of(sender, false, Freshness::Recent).await,
             None => return None,
         };
         let unanswered =
@@ -133,7 +133,7 @@ impl Mind {
     }
 
     /// Opens a message for a twin. The outer error is the node's, the inner one the message's.
-    pub(super) async fn open(
+    pub(super) async fn open_envelope(
         &self,
         twin_id: &str,
         identity: &SigningIdentity,

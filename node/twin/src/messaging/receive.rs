@@ -143,7 +143,9 @@ impl Mind {
             max_bytes: MAX_PACKED_BYTES,
             ..Limits::default()
         };
-        let (content, unpacked) = self.read(twin_id, identity, packed, now_s, &limits).await?;
+        let (content, unpacked) = self
+            .read_message(twin_id, identity, packed, now_s, &limits)
+            .await?;
         // DIDComm lets a message bear no time: it counts as written when it came.
         let until_s = unpacked
             .valid_until_s
@@ -237,7 +239,7 @@ impl Mind {
     }
 
     /// The message in an envelope for a twin, and what its protocol makes of it.
-    async fn read(
+    async fn read_message(
         &self,
         twin_id: &str,
         identity: &SigningIdentity,
@@ -245,7 +247,9 @@ impl Mind {
         now_s: u64,
         limits: &Limits,
     ) -> Result<(Content, Unpacked), ReceiveError> {
-        let opened = self.open(twin_id, identity, packed, now_s, limits).await?;
+        let opened = self
+            .open_envelope(twin_id, identity, packed, now_s, limits)
+            .await?;
         match opened.and_then(|unpacked| Ok((Content::of(&unpacked.message)?, unpacked))) {
             Ok(opened) => Ok(opened),
             Err(DidcommError::Expired { .. } | DidcommError::TooOld { .. })

@@ -13,5 +13,6 @@ mod honesty;
 mod hostile;
 mod messages;
 mod model_server;
+mod outsiders;
 mod rig;
 mod twins;

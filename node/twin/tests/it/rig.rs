@@ -9,6 +9,7 @@ use std::{
 use async_trait::async_trait;
 use cid::Cid;
 use pagi_api::twins::CreateTwin;
+use pagi_didcomm::{AnyDid, Party};
 use pagi_messages::{Action, Did, Order, Rank, SigningIdentity, Verified};
 use pagi_playbook::{Artifact, Dag, Genesis, Limits, Merged, block, validate_artifact};
 use pagi_policy::EthicsConfig;
@@ -18,7 +19,9 @@ use pagi_twin::{
     identity::KeyStore,
     inference::Engine,
     planner::{ToolInfo, answer::CallFailure},
-    ports::{Adopted, Collective, Courier, Delivered, DeliveryError, PublishError, Tools},
+    ports::{
+        Adopted, Collective, Courier, Delivered, DeliveryError, Freshness, PublishError, Tools,
+    },
 };
 use serde_json::{Value, json};
 
@@ -214,6 +217,8 @@ pub struct Postman {
     pub excuse: Mutex<Option<DeliveryError>>,
     /// Whether he forgets to say that he delivered.
     pub silent: Mutex<bool>,
+    /// The endpoints that he posted to, and the DIDs that he fetched.
+    pub reached: Mutex<Vec<String>>,
 }
 
 #[async_trait]
@@ -250,6 +255,16 @@ impl Courier for Postman {
 
     async fn deliver_quietly(&self, to: &Did, packed: &str) -> Result<Delivered, DeliveryError> {
         self.deliver(to, None, packed).await
+    }
+
+    async fn post(&self, url: &str, _: &str) -> Result<(), DeliveryError> {
+        self.reached.lock().unwrap().push(url.to_owned());
+        Ok(())
+    }
+
+    async fn fetch_party(&self, did: &AnyDid, _: Freshness) -> Result<Party, DeliveryError> {
+        self.reached.lock().unwrap().push(did.to_string());
+        crate::outsiders::web_party(did).ok_or(DeliveryError::Never("not found".into()))
     }
 }
 
