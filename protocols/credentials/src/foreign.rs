@@ -109,7 +109,7 @@ pub fn read(
         types: node.types()?,
         suite: proof.suite,
         revocable: node.values("credentialStatus").next().is_some(),
-        renamable: contexts.inline && proof.suite != Suite::Jcs,
+        renamable: contexts.inline > 0 && proof.suite != Suite::Jcs,
     };
     if proof.method.split_once('#').map(|(did, _)| did) != Some(&says.issuer) {
         return Err(ForeignError::NotTheIssuers {

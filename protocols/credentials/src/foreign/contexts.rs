@@ -73,8 +73,8 @@ pub(super) struct Contexts {
     pub(super) documents: BTreeMap<String, String>,
     /// Terms that some context defines so that data is dropped, or so that the top node can change.
     pub(super) lossy: BTreeSet<String>,
-    /// Whether the credential defines terms itself.
-    pub(super) inline: bool,
+    /// How many contexts are written into the credential, scoped ones included.
+    pub(super) inline: usize,
     /// URLs that were named and are not looked up yet.
     wanted: Vec<String>,
     inline_values: usize,
@@ -129,7 +129,6 @@ impl Contexts {
                     return self.find_in(value);
                 }
                 for context in list(value).iter().filter(|context| !context.is_string()) {
-                    self.inline = true;
                     self.check_inline("@context", context)?;
                 }
                 self.scan(value);
@@ -142,6 +141,7 @@ impl Contexts {
     /// A stranger writes these contexts, so they may only define terms: they cannot reset the protected
     /// ones, or have a large context processed again for each node.
     fn check_inline(&mut self, name: &str, value: &Value) -> Result<(), ForeignError> {
+        self.inline += usize::from(name == "@context" && value.is_object());
         self.inline_values += 1;
         self.inline_bytes += name.len() + value.as_str().map_or(0, str::len);
         if self.inline_values > MAX_INLINE_VALUES || self.inline_bytes > MAX_INLINE_BYTES {

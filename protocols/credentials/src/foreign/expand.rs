@@ -22,6 +22,8 @@ const MAX_VALUES: usize = 2048;
 const MAX_RDF_BYTES: usize = 2 * 1024 * 1024;
 /// Most bytes of a document times the number of its values.
 const MAX_COPIED_BYTES: usize = 64 * 1024 * 1024;
+/// Most contexts written into a document times the number of its objects and values.
+const MAX_CONTEXT_RUNS: usize = 4096;
 /// Longest member name, in bytes.
 const MAX_NAME: usize = 1024;
 /// The keywords a credential may use. The others drop data or change which node is at the top.
@@ -47,6 +49,12 @@ pub(super) fn statements(
     if json.len().saturating_mul(markers.places.len()) > MAX_COPIED_BYTES {
         return Err(ForeignError::TooComplex(
             "it has too many values for its length",
+        ));
+    }
+    // A scoped context is processed again, with all contexts inside it, for each value of its term.
+    if contexts.inline * (markers.places.len() + markers.objects) > MAX_CONTEXT_RUNS {
+        return Err(ForeignError::TooComplex(
+            "it has too many values for the contexts written into it",
         ));
     }
     markers.check(&parse(&marked, contexts)?)?;

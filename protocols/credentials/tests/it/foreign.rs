@@ -177,6 +177,17 @@ fn what_would_take_long_is_refused_before_it_starts() {
             Err(ForeignError::TooComplex(_))
         ));
     }
+    let scoped = |n| (format!("t{n}"), json!({"@id": "h:t", "@context": {}}));
+    let scoped: Value = (0..50).map(scoped).collect();
+    let mut costly = with_terms(
+        licence(),
+        json!({"all": {"@id": "h:all", "@context": scoped}}),
+    );
+    costly["credentialSubject"]["all"] = json!(vec![1; 500]);
+    assert!(matches!(
+        check(&costly, NOW),
+        Err(ForeignError::TooComplex(_))
+    ));
     // Many that look alike are harmless under one parent.
     let mut fleet = licence();
     fleet["credentialSubject"]["boats"] = twelve;
