@@ -1176,7 +1176,7 @@ async fn bad_requests_are_told_apart() {
         Headers::new(
             "p",
             stranger().did(),
-            &twin.did.parse().unwrap(),
+            &twin.did.parse::<Did>().unwrap(),
             now_ms() / 1000,
         ),
         true,
