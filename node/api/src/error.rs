@@ -25,13 +25,18 @@ pub enum Thing {
     Document,
     /// In a folder that has a CID.
     Entry,
+    /// Someone who may pin on this node.
+    Friend,
     McpServer,
     Memory,
     Schedule,
     /// Something merged: an artifact or a revision.
     Merged,
     Pin,
+    PinningService,
     Plugin,
+    /// A wish for copies in the swarm.
+    Policy,
     Recipient,
     Revision,
     Route,
@@ -67,6 +72,12 @@ impl Thing {
             ),
             Self::Merged => ("merged artifact or revision", Self::Revision.words().1),
             Self::Pin => ("pin", None),
+            Self::Friend => ("friend", Some("`pagi ipfs friend ls` shows the friends")),
+            Self::PinningService => (
+                "pinning service",
+                Some("`pagi ipfs remote ls` shows the services"),
+            ),
+            Self::Policy => ("policy", Some("`pagi ipfs keep ls` shows the policies")),
             Self::Plugin => (
                 "plugin",
                 Some("`pagi plugin list` shows the plugins there are"),

@@ -19,6 +19,7 @@ mod node;
 pub mod schedules;
 mod socket;
 pub mod sse;
+pub mod storage;
 mod sure_clock;
 pub mod swarm;
 pub mod tools;

@@ -254,6 +254,11 @@ pub trait Node: crate::trust::Trust + crate::daily::Daily + ToolAccess + 'static
     /// Fetches a document by CID, from here or from the swarm.
     async fn get_document(&self, cid: &str) -> Result<Value, ApiError>;
 
+    /// Pinning services and copies in the swarm; `None` where the node has neither.
+    fn storage(&self) -> Option<std::sync::Arc<dyn crate::storage::Storage>> {
+        None
+    }
+
     /// Content by CID; `None` where the node keeps none.
     fn content(&self) -> Option<std::sync::Arc<dyn crate::content::Content>> {
         None

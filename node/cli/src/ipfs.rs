@@ -1,8 +1,11 @@
 //! `pagi ipfs`: files, folders and documents by content id.
 
 pub mod add;
+mod export;
 mod get;
+mod pin;
 pub(crate) mod progress;
+mod storage;
 
 use std::{
     ffi::OsString,
@@ -16,7 +19,7 @@ use futures::stream;
 use hyper::body::Bytes;
 use pagi_api::{
     Thing,
-    content::{AddPin, Collected, ImportedCar, Listing, PinView},
+    content::{Collected, ImportedCar, Listing},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -59,9 +62,20 @@ pub enum IpfsCommand {
     },
     /// Keep content, or let it go
     Pin(PinArgs),
+    /// Use pinning services
+    #[command(subcommand)]
+    Remote(storage::RemoteCommand),
+    /// Be a pinning service for friends
+    #[command(subcommand)]
+    Friend(storage::FriendCommand),
+    /// Keep content on several nodes of the swarm
+    #[command(subcommand)]
+    Keep(storage::KeepCommand),
+    /// Give room to the copies of other nodes
+    Offer(storage::OfferArgs),
     /// Remove blocks that nothing needs: not pinned, not of the playbook, not fresh
     Gc,
-    /// Write content as a CAR, to standard output unless told otherwise
+    /// Write content as a CAR, to standard output unless told otherwise, and say its Filecoin piece
     Export {
         /// The content id
         cid: String,
@@ -236,7 +250,7 @@ pub async fn ipfs(command: IpfsCommand, ctx: &Context) -> anyhow::Result<()> {
             let listing: Listing = listing.map_err(|error| place.explain(error))?;
             ctx.show(&listing, || table(&listing, ctx))
         }
-        IpfsCommand::Pin(args) => pin(args.command()?, &client, ctx).await,
+        IpfsCommand::Pin(args) => pin::pin(args.command()?, &client, ctx).await,
         IpfsCommand::Gc => {
             let done: Collected = client.post("/ipfs/gc", &json!({})).await?;
             ctx.show(&done, || {
@@ -256,25 +270,12 @@ pub async fn ipfs(command: IpfsCommand, ctx: &Context) -> anyhow::Result<()> {
             })
         }
         IpfsCommand::Export { cid, output, fetch } => {
-            let place = Place::parse(&cid)?;
-            let url = format!("/ipfs/car/{}?{}", encode(&place.text), fetch.query());
-            if ctx.json && output.is_none() {
-                let cause = "a CAR and a JSON document do not go to one place";
-                return Err(CliError::usage(cause, "with --json give -o FILE too").into());
-            }
-            let body = client.download(&url).await?;
-            let Some(output) = output else {
-                let sent = to_stdout(body, "exported", ctx).await?;
-                ctx.note(&format!("exported {}", progress::bytes(sent)));
-                return Ok(());
-            };
-            let sent = get::save(body, &output, ctx).await?;
-            let done = json!({ "cid": place.text, "path": output, "bytes": sent });
-            ctx.show(&done, || {
-                let path = render::clean_line(&output.display().to_string());
-                format!("exported {} to {path}", progress::bytes(sent))
-            })
+            export::export(&cid, output, &fetch, &client, ctx).await
         }
+        IpfsCommand::Remote(command) => storage::remote(command, &client, ctx).await,
+        IpfsCommand::Friend(command) => storage::friend(command, &client, ctx).await,
+        IpfsCommand::Keep(command) => storage::keep(command, &client, ctx).await,
+        IpfsCommand::Offer(args) => storage::offer(args, &client, ctx).await,
         IpfsCommand::Import { file, no_pin } => {
             let mut progress = Progress::new("imported", ctx);
             progress.total = std::fs::metadata(&file).ok().map(|found| found.len());
@@ -323,7 +324,7 @@ async fn cat(path: &str, fetch: &FetchArgs, client: &Client, ctx: &Context) -> a
     let body = client.download(&place.url("files", fetch)).await;
     let mut body = body.map_err(|error| place.explain(error))?;
     if !ctx.json {
-        to_stdout(body, "read", ctx).await?;
+        to_stdout(body, "read", &mut |_| {}, ctx).await?;
         return Ok(());
     }
     let mut content = Vec::new();
@@ -342,8 +343,13 @@ async fn cat(path: &str, fetch: &FetchArgs, client: &Client, ctx: &Context) -> a
     ctx.document(&document)
 }
 
-/// Writes what comes to standard output as it is; gives how many bytes that were.
-async fn to_stdout(mut body: Download, what: &'static str, ctx: &Context) -> anyhow::Result<u64> {
+/// Writes what comes to standard output as it is, and shows it to `seen`; gives how many bytes that were.
+async fn to_stdout(
+    mut body: Download,
+    what: &'static str,
+    seen: &mut (dyn FnMut(&[u8]) + Send),
+    ctx: &Context,
+) -> anyhow::Result<u64> {
     let mut progress = Progress::new(what, ctx);
     progress.total = body.size;
     let mut sent = 0;
@@ -360,60 +366,12 @@ async fn to_stdout(mut body: Download, what: &'static str, ctx: &Context) -> any
             }
         }
         drop(out);
+        seen(&piece);
         sent += piece.len() as u64;
         progress.advance(piece.len() as u64);
     }
     progress.end();
     Ok(sent)
-}
-
-async fn pin(command: PinCommand, client: &Client, ctx: &Context) -> anyhow::Result<()> {
-    match command {
-        PinCommand::Add { cid, name, fetch } => {
-            let place = Place::parse(&cid)?;
-            let path = format!("/ipfs/pins?{}", fetch.query());
-            let request = AddPin {
-                cid: place.text,
-                name,
-            };
-            let pin: PinView = client.post(&path, &request).await?;
-            ctx.show(&pin, || format!("pinned {}", pin.cid))
-        }
-        PinCommand::Rm { cid } => {
-            let place = Place::parse(&cid)?;
-            let path = format!("/ipfs/pins/{}", encode(&place.text));
-            let pin: PinView = client
-                .delete(&path)
-                .await
-                .map_err(|error| match error.status {
-                    Some(404) => CliError {
-                        next: "`pagi ipfs pin ls` shows the pins there are".into(),
-                        ..error
-                    },
-                    _ => error,
-                })?;
-            ctx.show(&pin, || format!("unpinned {}", pin.cid))
-        }
-        PinCommand::Ls { all } => {
-            let mut pins: Vec<PinView> = client.get("/ipfs/pins").await?;
-            pins.retain(|pin| all || pin.recursive);
-            ctx.show(&pins, || {
-                if pins.is_empty() {
-                    return "nothing is pinned".into();
-                }
-                let mut table = render::Table::new(&["CID", "KIND", "NAME"]);
-                for pin in &pins {
-                    let kind = if pin.recursive { "whole" } else { "block" };
-                    table.row([
-                        pin.cid.clone(),
-                        kind.to_owned(),
-                        render::clean_line(pin.name.as_deref().unwrap_or_default()),
-                    ]);
-                }
-                table.render(ctx.width)
-            })
-        }
-    }
 }
 
 fn table(listing: &Listing, ctx: &Context) -> String {

@@ -14,10 +14,12 @@
 //!
 //! TCP wants a token. The unix socket does not: its file mode and the directory it lives in are
 //! what keeps others out. Phones have a TLS listener of their own (`phone`), which takes only their tokens.
+//! Friends have one for the pinning service (`friends`), with none of these routes.
 
 mod config;
 mod extract;
 mod failure;
+mod friends;
 pub mod guard;
 mod holders;
 mod mcp;

@@ -152,6 +152,7 @@ fn path_parameters(route: &Route) -> Vec<Value> {
                 "tool_name" | "registered_tool" => "The tool's name.",
                 "plugin_name" => "The plugin's name.",
                 "name" => "The name of the token or phone.",
+                "service" | "friend" | "policy" => "Its name.",
                 "cid" => "A CID.",
                 "task_id" => "The task's id.",
                 "schedule" => "The schedule's number.",

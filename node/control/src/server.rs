@@ -40,6 +40,9 @@ const MAX_HEAD_BYTES: usize = 64 * 1024;
 const PHONE_CONNECTIONS: usize = 64;
 /// One host of the local network must not take all of them.
 const CONNECTIONS_PER_PHONE: usize = 12;
+/// Connections of friends served at the same time, and of one host, which may be a proxy for them all.
+const FRIEND_CONNECTIONS: usize = 128;
+const CONNECTIONS_PER_FRIEND: usize = 48;
 
 /// How long to wait after a connection could not be accepted, mostly for want of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -113,6 +116,7 @@ pub async fn serve(config: ControlConfig, node: Arc<dyn Node>) -> Result<Control
         sessions: Arc::default(),
         holders,
         phones: Arc::default(),
+        friends: Arc::default(),
         address: tcp.as_ref().map(|(_, addr)| *addr),
         node,
         max_body_bytes: config.max_body_bytes,
@@ -120,6 +124,7 @@ pub async fn serve(config: ControlConfig, node: Arc<dyn Node>) -> Result<Control
         work: work.clone(),
     };
     crate::phone::start(api.clone()).await;
+    crate::friends::start(api.clone()).await;
     let control = Control {
         tcp: tcp.as_ref().map(|(_, addr)| *addr),
         unix_socket: config.unix_socket,
@@ -132,6 +137,7 @@ pub async fn serve(config: ControlConfig, node: Arc<dyn Node>) -> Result<Control
     let acceptor = |router| Acceptor {
         router,
         tls: None,
+        per_host: usize::MAX,
         closing: work.closing_token(),
         work: work.clone(),
         limits: config.limits,
@@ -157,10 +163,27 @@ pub(crate) fn serve_phones(
     let acceptor = Acceptor {
         router: build(api.clone(), Guard::phones(bound)),
         tls: Some(tls),
+        per_host: CONNECTIONS_PER_PHONE,
         closing: closing.clone(),
         work: api.work.clone(),
         limits: api.limits,
         places: Arc::new(Semaphore::new(PHONE_CONNECTIONS)),
+    };
+    api.work.spawn(acceptor.accept_tcp(listener));
+    closing
+}
+
+/// Serves `router` to friends until the returned token is cancelled, or the server closes.
+pub(crate) fn serve_friends(api: &Api, listener: TcpListener, router: Router) -> CancellationToken {
+    let closing = api.work.closing_token();
+    let acceptor = Acceptor {
+        router,
+        tls: None,
+        per_host: CONNECTIONS_PER_FRIEND,
+        closing: closing.clone(),
+        work: api.work.clone(),
+        limits: api.limits,
+        places: Arc::new(Semaphore::new(FRIEND_CONNECTIONS)),
     };
     api.work.spawn(acceptor.accept_tcp(listener));
     closing
@@ -184,6 +207,8 @@ async fn bind_tcp(
 struct Acceptor {
     router: Router,
     tls: Option<TlsAcceptor>,
+    /// Most connections of one address.
+    per_host: usize,
     closing: CancellationToken,
     work: Work,
     limits: Limits,
@@ -202,7 +227,7 @@ impl Acceptor {
                     let Some(((stream, from), place)) = accepted else { continue };
                     callers.retain(|caller| Arc::strong_count(caller) > 1);
                     let open = callers.iter().filter(|caller| caller.ip() == from.ip());
-                    if self.tls.is_some() && open.count() >= CONNECTIONS_PER_PHONE {
+                    if open.count() >= self.per_host {
                         continue;
                     }
                     let from = Arc::new(from);

@@ -60,8 +60,7 @@ impl Node {
             Fault::new(FaultKind::Failed, cause, "see `pagi doctor`")
         };
         pagi_egress::choose_cryptography();
-        let (path, folder) =
-            pagi_api::socket::within_reach(socket).map_err(|error| failed(&error))?;
+        let (path, folder) = pagi_api::within_reach(socket).map_err(|error| failed(&error))?;
         let client = Client::builder()
             .unix_socket(path)
             .tls_certs_only(std::iter::empty())

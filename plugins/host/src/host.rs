@@ -80,6 +80,12 @@ impl ToolHost {
         self.insert(vec![entry])
     }
 
+    /// Takes a native tool away, for one that is offered only while it has a use.
+    pub fn remove_native(&self, name: &str) {
+        self.write()
+            .retain(|held, entry| held != name || entry.spec.source != ToolSource::Native);
+    }
+
     /// Puts the tools of a server, or the skills, in place of those it had. Gives why some cannot be used: the others can.
     pub fn replace_source(
         &self,

@@ -12,6 +12,8 @@ pub enum Request {
     Block,
     /// The number that the asking node drew at its start, 16 bytes: `pagi_membership::Copies`.
     Instance,
+    /// Which copies of files both nodes keep: `pagi_pinning::Report`.
+    Keep,
     /// Takes a packed DIDComm message. Answered by a receipt, or by why there is none.
     Message,
     /// Whether the node keeps mail for twins of others: `yes` or `no`.
@@ -35,10 +37,11 @@ pub enum Request {
 }
 
 impl Request {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 14] = [
         Self::Admission,
         Self::Block,
         Self::Instance,
+        Self::Keep,
         Self::Message,
         Self::MailOffer,
         Self::MailPlace,
@@ -56,6 +59,7 @@ impl Request {
             Self::Admission => "pagi-gate/1\0",
             Self::Block => "pagi-block/1\0",
             Self::Instance => "pagi-instance/1\0",
+            Self::Keep => "pagi-keep/1\0",
             Self::Message => "pagi-didcomm/1\0",
             Self::MailOffer => "pagi-mail-offer/1\0",
             Self::MailPlace => "pagi-mail-where/1\0",

@@ -114,8 +114,13 @@ pub async fn get(args: GetArgs, client: &Client, ctx: &Context) -> anyhow::Resul
     })
 }
 
-/// Saves what comes as a new file; gives how many bytes that were.
-pub(super) async fn save(mut body: Download, path: &Path, ctx: &Context) -> Result<u64, CliError> {
+/// Saves what comes as a new file, and shows it to `seen`; gives how many bytes that were.
+pub(super) async fn save(
+    mut body: Download,
+    path: &Path,
+    seen: &mut (dyn FnMut(&[u8]) + Send),
+    ctx: &Context,
+) -> Result<u64, CliError> {
     let mut progress = Progress::new("saved", ctx);
     progress.total = body.size;
     if path.symlink_metadata().is_ok() {
@@ -127,6 +132,7 @@ pub(super) async fn save(mut body: Download, path: &Path, ctx: &Context) -> Resu
     let mut saved = 0;
     while let Some(piece) = body.next().await? {
         file.write_all(&piece).await.map_err(failed)?;
+        seen(&piece);
         saved += piece.len() as u64;
         progress.advance(piece.len() as u64);
     }

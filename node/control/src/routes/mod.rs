@@ -16,6 +16,7 @@ mod models;
 mod node;
 mod route;
 mod schedules;
+mod storage;
 mod tasks;
 mod tools;
 mod trust;
@@ -59,6 +60,7 @@ pub(crate) struct Api {
     pub(crate) sessions: Arc<crate::sessions::Sessions>,
     pub(crate) holders: Arc<crate::holders::Holders>,
     pub(crate) phones: Arc<crate::phone::PhoneListener>,
+    pub(crate) friends: Arc<crate::friends::FriendListener>,
     /// Where a browser reaches it.
     pub(crate) address: Option<std::net::SocketAddr>,
 }
@@ -115,6 +117,7 @@ pub(crate) fn table() -> Vec<Route> {
         hive::routes(),
         tasks::routes(),
         content::routes(),
+        storage::routes(),
         access::routes(),
         node::routes(),
     ]
@@ -135,6 +138,7 @@ pub fn router(node: Arc<dyn Node>, guard: Guard, max_body_bytes: usize, limits: 
             sessions: Arc::default(),
             holders: Arc::default(),
             phones: Arc::default(),
+            friends: Arc::default(),
             address: None,
         },
         guard,

@@ -31,6 +31,9 @@ async fn every_documented_example_works_and_answers_as_documented() {
             {
                 continue; // Files need a real store; the tests of `pagi ipfs` go through these.
             }
+            if template.starts_with("/storage") {
+                continue; // The same; the test of storage has real nodes.
+            }
             if template == "/phones/{name}" {
                 continue; // It needs a paired phone; the tests of rights have one.
             }

@@ -52,6 +52,7 @@ pub struct PagiNode {
     pub(super) gateway: Arc<Gateway>,
     pub(super) mcp_servers: Arc<pagi_gateway::McpServers>,
     pub(super) scheduler: Arc<pagi_schedule::Scheduler>,
+    pub(super) pinning: Arc<pagi_pinning::Pinning>,
     pub(super) activity: Arc<super::activity::Activity>,
     pub(super) config_file: std::path::PathBuf,
     pub(super) market: Market,
@@ -522,6 +523,10 @@ impl Node for PagiNode {
 
     async fn get_document(&self, cid: &str) -> Result<Value, ApiError> {
         self.fetch_document(cid).await
+    }
+
+    fn storage(&self) -> Option<Arc<dyn pagi_api::storage::Storage>> {
+        Some(self.pinning.clone())
     }
 
     fn content(&self) -> Option<Arc<dyn pagi_api::content::Content>> {

@@ -84,7 +84,7 @@ impl ContentNode {
     }
 
     /// What the hive needs: every revision, artifact and certificate, and the genesis.
-    fn needed(&self) -> Result<Vec<Cid>, ApiError> {
+    pub(super) fn needed(&self) -> Result<Vec<Cid>, ApiError> {
         let snapshot = self.hive.playbook();
         let mut needed = snapshot.heads.clone();
         needed.extend([snapshot.head, snapshot.genesis]);
@@ -181,7 +181,7 @@ fn pin_view(pin: Pin) -> PinView {
     }
 }
 
-fn content_error(error: ContentError) -> ApiError {
+pub(super) fn content_error(error: ContentError) -> ApiError {
     let text = error.to_string();
     match error {
         ContentError::Swarm(SwarmError::NotFound(cid)) => ApiError::NotFound {

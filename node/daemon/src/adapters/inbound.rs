@@ -39,6 +39,7 @@ pub struct Rooms {
     pub network: Arc<Network>,
     pub gate: Gate,
     pub lender: Arc<Lender>,
+    pub pinning: Arc<pagi_pinning::Pinning>,
     pub copies: Arc<Copies>,
     /// Told of peers that come.
     pub came: Arc<Notify>,
@@ -209,6 +210,10 @@ impl Rooms {
             Request::Message => return pagi_mail::answer(&self.mind, &self.keeper, request).await,
             Request::Task => return work::answer(&self.work, request).await,
             Request::Instance => match self.copies.reply(&request.peer_id, &request.data) {
+                Some(answer) => answer,
+                None => return,
+            },
+            Request::Keep => match self.pinning.reply(&request.peer_id, &request.data).await {
                 Some(answer) => answer,
                 None => return,
             },

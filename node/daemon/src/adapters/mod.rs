@@ -19,6 +19,7 @@ mod models;
 mod network;
 mod node_tools;
 mod peer_exchange;
+mod pinning;
 mod place;
 mod reach;
 mod reputation;
@@ -81,6 +82,7 @@ impl Running {
         }
         // Before their tools go, or runs would fail that can be taken up at the next start.
         self.schedules.abort();
+        self.node.pinning.stop();
         self.stop_work.cancel();
         if let Err(error) = self.work.await {
             tracing::error!(%error, "the work of the swarm did not end well");

@@ -25,8 +25,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Gateway, PagiNode, Running, announcements, cannot, content, evaluate, gateway::ForServers,
-    inbound, last_seen, models::ModelRoom, network, node_tools, peer_exchange, place::Place, reach,
-    reputation, work,
+    inbound, last_seen, models::ModelRoom, network, node_tools, peer_exchange, pinning,
+    place::Place, reach, reputation, work,
 };
 
 /// What every room rests on.
@@ -92,6 +92,8 @@ impl Running {
         let scheduler =
             super::schedules::open(&base.store, &mind, &gateway, base.identity.did(), data_dir)
                 .map_err(|error| cannot("the schedules", &error, RESTORE))?;
+        let rooms = pinning::Rooms(swarm.clone(), hive.clone(), files.clone(), gateway.clone());
+        let pinning = base.pinning(rooms)?;
         let plugins_seen = gateway.sight().await;
         gateway.discover().await;
         let mcp_servers =
@@ -110,6 +112,7 @@ impl Running {
         let copies = Arc::new(Copies::default());
         let rooms = Arc::new(inbound::Rooms {
             lender: models.lender.clone(),
+            pinning: pinning.clone(),
             copies: copies.clone(),
             hive: hive.clone(),
             mind: mind.clone(),
@@ -145,6 +148,7 @@ impl Running {
             copies,
             mcp_servers,
             scheduler,
+            pinning,
             activity: Arc::default(),
             config_file: data_dir.join("config.toml"),
             gateway,
@@ -465,6 +469,13 @@ impl<'a> Base<'a> {
         mind.believes(Arc::new(reputation::Reputation(Arc::downgrade(&board))));
         subscribe(swarm, &board.topic).await?;
         Ok(board)
+    }
+
+    fn pinning(&self, rooms: pinning::Rooms) -> Result<Arc<pagi_pinning::Pinning>, CliError> {
+        let (identity, network) = (self.identity.clone(), self.place.network.clone());
+        let web = pagi_egress::Outbound::new(self.config.egress.clone());
+        pagi_pinning::Pinning::open(identity, network, self.store.clone(), web, Box::new(rooms))
+            .map_err(|error| cannot("the pins and copies", &error, RESTORE))
     }
 
     fn git(&self) -> Result<Option<(Bridge, impl Future<Output = ()> + Send + use<>)>, CliError> {

@@ -163,6 +163,7 @@ every_command_runs! {
     guide_monitoring: "docs/guide/monitoring.md",
     guide_updates: "docs/guide/updates.md",
     guide_web: "docs/guide/web.md",
+    guide_storage: "docs/guide/storage.md",
     guide_swarms: "docs/guide/swarms.md",
     guide_tasks: "docs/guide/tasks.md",
     guide_tools: "docs/guide/tools.md",

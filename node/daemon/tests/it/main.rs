@@ -63,6 +63,7 @@ mod sharing;
 mod shortlist;
 mod sleeping;
 mod standing;
+mod storage;
 mod swarm;
 mod trust;
 mod web;

@@ -86,7 +86,7 @@ impl Fresh {
 }
 
 impl Swarm {
-    /// Removes every block that is not pinned, not below a pin, not in or below `keep`, and was not
+    /// Removes every block that is not pinned, not below a pin or a hold, not in or below `keep`, and was not
     /// stored or fetched in the last ten minutes, unless it was unpinned since.
     ///
     /// # Errors
@@ -94,6 +94,15 @@ impl Swarm {
     /// [`ContentError::Damaged`] when a block that must be kept cannot be read, so that nothing is
     /// known of what is below it; nothing is removed then.
     pub async fn collect_garbage(&self, keep: &[Cid]) -> Result<Collected, ContentError> {
+        self.collect(keep, None).await
+    }
+
+    /// With `released`, those holds keep nothing, and only blocks at and below them are removed.
+    pub(super) async fn collect(
+        &self,
+        keep: &[Cid],
+        released: Option<&[Cid]>,
+    ) -> Result<Collected, ContentError> {
         let end = Instant::now() + PATIENCE;
         // Whoever queues for the gate keeps out all that come to store something.
         let _alone = loop {
@@ -123,8 +132,19 @@ impl Swarm {
         for root in roots {
             collected.missing += self.mark(root, &mut marked, true).await?;
         }
+        let mut below_released = HashSet::new();
+        for root in self.holds().await? {
+            // A hold may still be on its way, so nothing counts as missing.
+            match released.is_some_and(|released| released.contains(&root)) {
+                true => self.mark(root, &mut below_released, false).await?,
+                false => self.mark(root, &mut marked, false).await?,
+            };
+        }
         marked.extend(direct);
         let needed = marked.len();
+        if let Ok(mut fresh) = self.shared.content.fresh.lock() {
+            fresh.forget(&below_released, Instant::now());
+        }
         for (root, at) in self.dropped_dags() {
             let mut below = HashSet::new();
             self.mark(root, &mut below, false).await?;
@@ -138,7 +158,10 @@ impl Swarm {
         }
         collected.fresh = (marked.len() - needed) as u64;
 
-        let mut blocks = store.list_blocks().await;
+        let mut blocks = match released {
+            Some(_) => futures::stream::iter(below_released).boxed(),
+            None => store.list_blocks().await,
+        };
         let mut doomed = Vec::new();
         while let Some(cid) = blocks.next().await {
             match marked.contains(&v1(&cid)) {

@@ -6,7 +6,7 @@
 //! | `build.rs`, `hamt.rs` | files and folders as blocks (pure) |
 //! | `walk.rs`, `read.rs` | blocks as files and folders, within bounds |
 //! | `writer.rs` | many blocks to disk at once |
-//! | `add.rs`, `transfer.rs`, `pins.rs`, `gc.rs` | what the handle offers |
+//! | `add.rs`, `transfer.rs`, `pins.rs`, `hold.rs`, `gc.rs` | what the handle offers |
 //! | `reread.rs` | the formats for tests that bend them |
 
 mod add;
@@ -16,6 +16,7 @@ mod dagpb;
 mod error;
 pub(crate) mod gc;
 mod hamt;
+mod hold;
 pub(crate) mod pins;
 mod read;
 #[doc(hidden)]

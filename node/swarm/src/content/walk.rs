@@ -204,6 +204,11 @@ impl Blocks {
         }
     }
 
+    /// Blocks that are known to come.
+    pub(super) fn waiting(&self) -> u64 {
+        self.walk.queue.len() as u64
+    }
+
     pub(super) async fn next(&mut self) -> Result<Option<(Cid, Vec<u8>)>, ContentError> {
         let Some(reached) = self.walk.next().await? else {
             return Ok(None);

@@ -1,0 +1,145 @@
+//! Holds: DAGs that are kept for others. They are apart from the user's pins, so that neither can take the
+//! other back, and their blocks leave the disk as soon as they are released.
+
+use std::{collections::HashSet, path::PathBuf, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use cid::Cid;
+use futures::future::join_all;
+use pagi_messages::Did;
+
+use super::{
+    error::ContentError,
+    pins,
+    walk::{BlockSource, Blocks, DagLimits},
+};
+use crate::{blocks::sync_dirs, config::parse_peer, error::SwarmError, handle::Swarm};
+
+/// A block is a file, and a file takes whole pages of the disk. Bytes.
+const PAGE: u64 = 4096;
+/// Longest wait for one block.
+const BLOCK_TIME: Duration = Duration::from_secs(30);
+/// Longest search for the addresses of a node, and longest dial.
+const FIND_TIME: Duration = Duration::from_secs(3);
+
+/// Blocks from the network, from these peers first.
+struct Named(Swarm, Vec<String>);
+
+#[async_trait]
+impl BlockSource for Named {
+    async fn block(&self, cid: &Cid) -> Result<Vec<u8>, SwarmError> {
+        self.0.get_block(cid, &self.1, BLOCK_TIME).await
+    }
+}
+
+impl Swarm {
+    /// Holds `root` and all below it, and gives the bytes that takes on disk. `providers` are peer ids or
+    /// multiaddrs; those that cannot be read or reached are passed over. All is durable when this returns.
+    /// After a failure the part that came stays held until [`Swarm::release_holds`].
+    ///
+    /// # Errors
+    /// As [`Swarm::pin_dag`]; [`ContentError::Limit`] beyond `max_bytes`.
+    pub async fn hold_dag(
+        &self,
+        root: Cid,
+        providers: &[String],
+        max_bytes: u64,
+    ) -> Result<u64, ContentError> {
+        let dir = self.holds_dir();
+        let recorded = tokio::task::spawn_blocking(move || pins::add(&dir, &root, None)).await;
+        recorded
+            .map_err(ContentError::store)?
+            .map_err(ContentError::store)?;
+        self.dial_all(providers).await;
+        let peers = providers.iter().filter_map(|text| text.rsplit('/').next());
+        let peers = peers.filter(|peer| parse_peer(peer).is_ok() && *peer != self.peer_id());
+        let peers: HashSet<String> = peers.map(str::to_owned).collect();
+        let source = Arc::new(Named(self.clone(), peers.into_iter().collect()));
+        // Without the gate, or a slow sender could keep garbage from being collected.
+        measure(source, root, max_bytes).await?;
+        let _gate = self.shared.content.gate.read().await;
+        let bytes = measure(self.local_source(), root, max_bytes).await?;
+        sync_dirs(vec![self.blocks_dir()]).await?;
+        Ok(bytes)
+    }
+
+    /// Releases every hold but `wanted`, and removes those of their blocks that no pin, no other hold and
+    /// nothing in `keep` needs.
+    ///
+    /// # Errors
+    /// As [`Swarm::collect_garbage`]; the holds stay then.
+    pub async fn release_holds(&self, wanted: &[Cid], keep: &[Cid]) -> Result<(), ContentError> {
+        let wanted: HashSet<Cid> = wanted.iter().copied().collect();
+        let mut released = self.holds().await?;
+        released.retain(|root| !wanted.contains(root));
+        if released.is_empty() {
+            return Ok(());
+        }
+        // The blocks first: after a crash the holds still say what is to be removed.
+        self.collect(keep, Some(&released)).await?;
+        let dir = self.holds_dir();
+        let remove = move || {
+            let mut roots = released.iter();
+            roots.try_for_each(|root| pins::remove(&dir, root).map(drop))
+        };
+        let removed = tokio::task::spawn_blocking(remove).await;
+        removed
+            .map_err(ContentError::store)?
+            .map_err(ContentError::store)
+    }
+
+    /// Connects to those of `multiaddrs` that answer within three seconds.
+    pub async fn dial_all(&self, multiaddrs: &[String]) {
+        let dials = join_all(multiaddrs.iter().map(|address| self.dial(address)));
+        let _ = tokio::time::timeout(FIND_TIME, dials).await;
+    }
+
+    /// As [`Swarm::request`]. Where that fails, the node's addresses are looked up in the DHT and it is
+    /// asked once more, so the request must be one that may arrive twice.
+    ///
+    /// # Errors
+    /// As [`Swarm::request`].
+    pub async fn request_node(
+        &self,
+        node: &Did,
+        data: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, SwarmError> {
+        let peer = node.peer_id().map_err(SwarmError::store)?;
+        if let Ok(answer) = self.request(&peer, data.clone(), timeout).await {
+            return Ok(answer);
+        }
+        if let Some(found) = self.resolve(node, FIND_TIME).await? {
+            let _ = tokio::time::timeout(FIND_TIME, self.dial_peer(&peer, &found.addrs)).await;
+        }
+        self.request(&peer, data, timeout).await
+    }
+
+    /// The roots that are held.
+    pub(super) async fn holds(&self) -> Result<Vec<Cid>, ContentError> {
+        let dir = self.holds_dir();
+        let listed = tokio::task::spawn_blocking(move || pins::list(&dir)).await;
+        let listed = listed
+            .map_err(ContentError::store)?
+            .map_err(ContentError::store)?;
+        Ok(listed.into_iter().map(|hold| hold.cid).collect())
+    }
+
+    fn holds_dir(&self) -> PathBuf {
+        self.shared.store_dir.join("holds")
+    }
+}
+
+/// Reads a whole DAG and gives the bytes it takes on disk.
+async fn measure(source: Arc<dyn BlockSource>, root: Cid, limit: u64) -> Result<u64, ContentError> {
+    let mut blocks = Blocks::new(source, DagLimits::default(), root);
+    let mut bytes = 0;
+    while let Some((_, data)) = blocks.next().await? {
+        bytes += (data.len() as u64).max(1).next_multiple_of(PAGE);
+        if bytes + blocks.waiting() * PAGE > limit {
+            let what = "bytes on disk";
+            return Err(ContentError::Limit { what, limit });
+        }
+    }
+    Ok(bytes)
+}
