@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -172,15 +173,23 @@ def we_use_another_service(swarm, kubo):
 
 def compliance(node):
     checker = MODULES / "node_modules/@ipfs-shipyard/pinning-service-compliance"
-    shutil.rmtree(checker / "docs", ignore_errors=True)
-    (checker / "docs").mkdir()
+    reports = checker / "dist/docs"
+    shutil.rmtree(reports, ignore_errors=True)
     access = befriend(node, "checker", "1MB")
-    done = run("node", checker / "dist/src/index.js", "-s", access["endpoint"], access["token"],
-               cwd=checker, must=False, timeout=600)
-    results = [json.loads(path.read_text()) for path in (checker / "docs").glob("*.json")]
-    result = results[0] if results else {"passed": 0, "total": 0}
-    check(f"pinning-service-compliance: {result['passed']} of {result['total']} checks pass",
-          result["passed"] == result["total"] > 0, f"see {checker / 'docs'} {done.stdout[-600:]}")
+    run("node", checker / "dist/src/index.js", "-s", access["endpoint"], access["token"], cwd=checker, timeout=600)
+    result = json.loads((reports / "127.0.0.1.json").read_text())
+    failed = re.findall(r"^  \u274c \[(.*?)\]", (reports / "127.0.0.1.md").read_text(), re.MULTILINE)
+    # That check pins content that nobody has and looks for it without `status`, which the specification
+    # says is to list only what is pinned.
+    others = [title for title in failed if not title.startswith("Can create a pin with name=")]
+    check(f"pinning-service-compliance: {result['passed']} of {result['total']} checks pass; only the one that "
+          "expects a queued pin among the pinned may fail",
+          not others and result["passed"] >= max(8, result["total"] - 1), f"{failed}; see {reports}")
+    call(access, "/pins", {"cid": "bafkqaaa", "name": "Some-Name"})
+    until("a pin", lambda: call(access, "/pins")["count"])
+    names = {"exact": "Some-Name", "iexact": "SOME-NAME", "partial": "me-N", "ipartial": "ME-n"}
+    counts = [call(access, f"/pins?name={name}&match={match}")["count"] for match, name in names.items()]
+    check("its four ways to match a name find a pin whose content exists", counts == [1] * 4, counts)
 
 
 def pieces(swarm):

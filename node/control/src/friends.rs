@@ -74,7 +74,10 @@ pub(crate) async fn add(api: &Api, friend: NewFriend) -> Result<FriendAccess, Fa
         wished.map_err(|_| ApiError::invalid("`listen` must be IP:PORT, such as 0.0.0.0:8097"))?;
     let mut open = api.friends.lock().await;
     let local = || SocketAddr::new(local_address().unwrap_or([127, 0, 0, 1].into()), 0);
-    let mut address = wished.or(storage.listen().await).unwrap_or_else(local);
+    let before = storage.listen().await;
+    // "Any port" must not move the service away from the friends it has.
+    let moves = |to: &SocketAddr| to.port() != 0 || before.is_none_or(|at| at.ip() != to.ip());
+    let mut address = wished.filter(moves).or(before).unwrap_or_else(local);
     let mut new = None;
     if open.as_ref().is_none_or(|(bound, _)| *bound != address) {
         let opened = listen(api, address).await.map_err(|error| {

@@ -41,6 +41,8 @@ pub trait Host: Send + Sync + 'static {
     async fn hold(&self, root: Cid, providers: &[String], max_bytes: u64) -> Result<u64, ApiError>;
     /// Removes from the disk what [`Host::hold`] brought, whole or in part, except `wanted`.
     async fn release_others(&self, wanted: &[Cid]) -> Result<(), ApiError>;
+    /// Says in the swarm's DHT that this node has a root, and `publicly` in that of IPFS if it takes part.
+    async fn announce(&self, root: Cid, publicly: bool);
     /// The playbook's newest revision.
     fn playbook_head(&self) -> Cid;
     /// Stores the playbook as a TOML file.

@@ -27,6 +27,8 @@ const FETCHES_PER_OWNER: usize = 2;
 /// A fetch for a policy may take so many seconds, and one more for each [`SLOWEST`] bytes.
 const FETCH_S: u64 = 120;
 const SLOWEST: u64 = 32 * 1024;
+/// Roots announced in the DHT after a start.
+const ANNOUNCED: usize = 2000;
 
 #[derive(Clone)]
 enum Job {
@@ -66,6 +68,28 @@ impl Pinning {
     pub(crate) fn spawn_tasks(self: Arc<Self>) {
         self.spawn(Box::pin(self.clone().watch()));
         self.spawn(Box::pin(self.clone().fetch()));
+        self.spawn(Box::pin(self.clone().announce_all()));
+    }
+
+    /// What the DHT knows of this node ends with the process.
+    async fn announce_all(self: Arc<Self>) {
+        let state = self.state.lock().await;
+        let roots = state.copies.roots().map(|root| (root, false));
+        let roots = roots.chain(state.service.roots().map(|root| (root, true)));
+        let roots = roots.filter_map(|(root, publicly)| Some((parse_cid(root).ok()?, publicly)));
+        let roots: Vec<(Cid, bool)> = roots.take(ANNOUNCED).collect();
+        drop(state);
+        for (root, publicly) in roots {
+            self.host.announce(root, publicly).await;
+        }
+    }
+
+    /// A friend wants content to be found in IPFS; whether a swarm's copy may be is its owner's choice.
+    fn announce(self: Arc<Self>, root: Cid, for_friend: bool) {
+        let this = self.clone();
+        self.spawn(Box::pin(async move {
+            this.host.announce(root, for_friend).await
+        }));
     }
 
     pub(crate) fn spawn(&self, task: BoxFuture<'static, ()>) {
@@ -220,7 +244,9 @@ impl Pinning {
         };
         let hold = async {
             let root = parse_cid(job.root())?;
-            self.host.hold(root, &providers, max_bytes).await
+            let bytes = self.host.hold(root, &providers, max_bytes).await?;
+            self.clone().announce(root, matches!(job, Job::Friend(_)));
+            Ok(bytes)
         };
         let limit = Duration::from_secs(FETCH_S + max_bytes / SLOWEST);
         let slow = |_| Err(ApiError::Timeout("the content comes too slowly".into()));

@@ -3,6 +3,7 @@
 mod api;
 mod catchup;
 mod content;
+mod copies;
 mod credentials;
 mod gossip;
 mod joining;
@@ -161,6 +162,12 @@ pub const TARGETS: &[Target] = &[
         "orders, rotations and credentials, gossiped and told",
         notices::notice_seeds,
         notices::notice,
+    ),
+    target(
+        "copies",
+        "reports of who keeps which copy",
+        copies::seeds,
+        copies::report,
     ),
     target(
         "whereabouts",

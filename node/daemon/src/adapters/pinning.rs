@@ -33,6 +33,13 @@ impl Host for Rooms {
         released.map_err(content_error)
     }
 
+    async fn announce(&self, root: Cid, publicly: bool) {
+        if publicly {
+            let _ = self.0.provide_publicly(&root).await;
+        }
+        let _ = self.0.provide(&root).await;
+    }
+
     fn playbook_head(&self) -> Cid {
         self.1.playbook().head
     }

@@ -13,8 +13,8 @@ use crate::{
 /// Adds a file of several blocks, which all differ with `seed`; gives its CID.
 async fn add(home: &Home, seed: u32) -> String {
     let file = home.root().join("file");
-    let content = (0..150_000).flat_map(|n: u32| (n ^ seed << 24).to_le_bytes());
-    fs::write(&file, content.collect::<Vec<u8>>()).unwrap();
+    let content = (0..75_000).map(|n| format!("{seed}{n:07}"));
+    fs::write(&file, content.collect::<String>()).unwrap();
     let added = home.pagi(&["ipfs", "add", file.to_str().unwrap()]).await;
     let mut words = added.stdout.split_whitespace();
     words
@@ -25,8 +25,8 @@ async fn add(home: &Home, seed: u32) -> String {
 
 /// Whether all of it is on the node's own disk.
 async fn has(home: &Home, cid: &str) -> bool {
-    let exported = home.pagi(&["ipfs", "cat", cid, "--timeout", "0"]).await;
-    exported.code == Some(0)
+    let read = home.pagi(&["ipfs", "cat", cid, "--timeout", "0"]).await;
+    read.code == Some(0)
 }
 
 async fn until_gone(node: &Node, cid: &str) {
@@ -88,7 +88,7 @@ async fn a_friend_pins_within_a_quota_and_reaches_nothing_else() {
 /// Waits until the node counts two copies, its own among them.
 async fn two_copies(node: &Node) -> Value {
     until("two copies", async || {
-        let policy = node.get("/storage").await["policies"][0].take();
+        let policy = node.get("/storage").await["policies"][0].clone();
         let holders = policy["holders"].as_array().into_iter().flatten();
         let enough = holders.filter(|it| it["state"] == "holds").count() == 2;
         enough.then(|| policy.clone()).ok_or(policy.to_string())

@@ -9,7 +9,7 @@ use pagi_messages::{Did, Verified};
 use sha2::{Digest, Sha256};
 
 use super::{
-    Asking, Copies, Peer,
+    Asking, Copies, HANDOVER_MS, Peer,
     record::{MAX_HOLDERS, Record},
 };
 use crate::report::{Entry, MAX_ENTRIES, Policy, Report, Stage};
@@ -121,7 +121,11 @@ impl Copies {
         let spared = sure.iter().all(spared);
         sure.retain(confirmed);
         match (record.stage(), record.leaves_ms) {
-            (Stage::Leaving, Some(at)) => !sure.is_empty() || now_ms >= at,
+            (Stage::Leaving, Some(at)) => {
+                // This may be the last copy, so the word must have come after the offer ended.
+                let answers = sure.iter().filter_map(|it| self.peers.get(it)?.answered_ms);
+                now_ms >= at || answers.max().is_some_and(|last| last + HANDOVER_MS > at)
+            }
             (Stage::Holds, _) if spared && sure.len() >= copies => {
                 let mine = rank(record, &self.me);
                 sure.iter().filter(|node| rank(record, node) < mine).count() >= copies
