@@ -262,6 +262,11 @@ pub trait Node: crate::trust::Trust + crate::daily::Daily + ToolAccess + 'static
     fn other_agents(&self) -> Option<&dyn crate::agents::OtherAgents> {
         None
     }
+    /// Pinning services and copies in the swarm; `None` where the node has neither.
+    fn storage(&self) -> Option<std::sync::Arc<dyn crate::storage::Storage>> {
+        None
+    }
+
     /// Content by CID; `None` where the node keeps none.
     fn content(&self) -> Option<std::sync::Arc<dyn crate::content::Content>> {
         None
