@@ -37,7 +37,9 @@ pub(crate) fn permission(mode: Mode, rule: Option<bool>, wanted: Wanted) -> Perm
     let is_auto = mode == Mode::Auto && is_clean;
     let is_free = match wanted.risk {
         _ if rule == Some(false) => return Permission::Never,
-        Risk::Acts | Risk::Publishes | Risk::RunsCode if mode == Mode::ReadOnly => return Permission::ReadOnly,
+        Risk::Acts | Risk::Publishes | Risk::RunsCode if mode == Mode::ReadOnly => {
+            return Permission::ReadOnly;
+        }
         Risk::Reads => true,
         Risk::Queries | Risk::Remembers => is_clean || wanted.is_named,
         Risk::Browses => is_auto || wanted.is_named,

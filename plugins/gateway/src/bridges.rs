@@ -1,6 +1,8 @@
 //! First-party plugins that are programs of their own: installed by name, kept running, their tools registered.
 
 mod process;
+#[cfg(test)]
+mod tests;
 
 use std::{
     collections::BTreeMap,
@@ -130,8 +132,17 @@ impl Bridges {
         name: &str,
         settings: BTreeMap<String, String>,
     ) -> Result<Plugin, ApiError> {
-        let mut running = self.running.lock().await;
         let program = process::find(name, None).map_err(refusal)?;
+        self.install_from(name, program, settings).await
+    }
+
+    async fn install_from(
+        &self,
+        name: &str,
+        program: PathBuf,
+        settings: BTreeMap<String, String>,
+    ) -> Result<Plugin, ApiError> {
+        let mut running = self.running.lock().await;
         // Two of them would fight over a port and their state.
         let before = match running.remove(name) {
             Some(bridge) => Some(bridge.end().await),

@@ -151,6 +151,9 @@ macro_rules! every_command_runs {
 
 every_command_runs! {
     readme: "README.md",
+    guide_agents: "docs/guide/agents.md",
+    guide_clusters: "docs/guide/clusters.md",
+    guide_fediverse: "docs/guide/fediverse.md",
     guide_api: "docs/guide/api.md",
     guide_chat: "docs/guide/chat.md",
     guide_credentials: "docs/guide/credentials.md",

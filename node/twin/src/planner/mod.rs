@@ -173,7 +173,8 @@ fn by_what_is_known(
     knowledge: &Knowledge<'_>,
     drafted: &mut Drafted,
 ) -> bool {
-    if parts::asks_to_forget(goal) {
+    // A note with an address was published, and is no memory.
+    if parts::asks_to_forget(goal) && slots.first("url").is_none() {
         drafted.plan.missing.push(CANNOT_FORGET.to_owned());
         return true;
     }

@@ -57,6 +57,12 @@ pub(super) fn rank<'a>(
             (learned[at].as_str(), 1.0),
         ]
     }));
+    // "List my followers" spells a tool's name, though "follow" alone would name no thing.
+    let spells_a_name = knowledge.tools.iter().any(|tool| {
+        let name = terms(&tool.name);
+        name.len() > 1 && name.iter().all(|term| query.contains(term))
+    });
+    let verbs = term_set(VERBS);
     let mut ranked: Vec<(&ToolInfo, f64)> = knowledge
         .tools
         .iter()
@@ -79,7 +85,10 @@ pub(super) fn rank<'a>(
                 .concat()
                 .into_iter()
                 .collect();
-            if !takes_text(tool) && only_a_verb(query, &widened(&own)) {
+            let own = widened(&own);
+            let names_another =
+                spells_a_name && query.intersection(&own).all(|term| verbs.contains(term));
+            if !takes_text(tool) && (names_another || only_a_verb(query, &own)) {
                 return None;
             }
             let (helpful, harmful) = (knowledge.tool_tally)(&tool.name);

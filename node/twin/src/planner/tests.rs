@@ -310,3 +310,24 @@ proptest! {
         prop_assert_eq!(draft(&goal, &[], memories), draft(&goal, &[], memories));
     }
 }
+
+#[test]
+fn a_goal_that_spells_a_tools_name_is_not_for_tools_that_share_its_verb() {
+    let mut tools = tools();
+    tools.push(ToolInfo {
+        name: "list_followers".into(),
+        description: "Lists who follows this twin".into(),
+        ..tools[0].clone()
+    });
+    let knowledge = Knowledge {
+        tools: &tools,
+        cases: &[],
+        tool_tally: &|_| (0, 0),
+        has_memories: false,
+        fits: None,
+    };
+    assert_eq!(
+        names(&plan("List my followers", &knowledge)),
+        ["list_followers"]
+    );
+}
