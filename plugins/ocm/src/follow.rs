@@ -16,12 +16,14 @@ use pagi_messages::ArtifactStatus;
 use pagi_playbook::{DocumentError, parse_toml, toml_form::parse_toml_bytes};
 use serde_json::{Value, json};
 
-use self::plan::{Step, is_under_way, plan};
+use self::plan::{CHANGED, Step, is_under_way, plan};
 
 /// Kubernetes swaps a link to change the file, which is found most simply by reading it again.
 const READ_EVERY: Duration = Duration::from_secs(1);
 /// How long the node may take for one playbook. What is done by then is not done again.
 const TAKE_WITHIN: Duration = Duration::from_secs(120);
+/// The pause between two questions whether the node has judged an artifact.
+const ASK_EVERY: Duration = Duration::from_millis(200);
 /// This file is in the data directory while the node has the playbook it should have.
 const READY: &str = "playbook.ready";
 
@@ -150,18 +152,24 @@ async fn bring(node: &Node, wanted: &Value) -> Result<String, NotTaken> {
         return Err(NotTaken::Later("the last offer is not judged yet".into()));
     }
     let present: PlaybookView = node.get("/playbook").await?;
-    let mut lessons = Vec::new();
+    let (mut lessons, mut reverting) = (Vec::new(), Vec::new());
     for step in plan(wanted, &parse_toml(&present.toml)?, &artifacts)? {
         match step {
             Step::Revert(cid) => {
-                let body = json!({"cids": [cid], "reason": "the cluster's ConfigMap changed"});
+                let body = json!({"cids": [cid], "reason": CHANGED});
                 node.post::<Value>("/playbook/revert", &body).await?;
+                reverting.push(cid);
             }
-            Step::Settings(parameters) => merged(node, push(node, twin, parameters).await).await?,
+            Step::Settings(parameters) => {
+                // The node offers only what differs, so it must not see the old settings any more.
+                reverted(node, &reverting).await?;
+                merged(node, push(node, twin, parameters).await).await?;
+            }
             // The node merges many at once, so all are offered before any is waited for.
             Step::Lesson(parameters) => lessons.push(push(node, twin, parameters).await),
         }
     }
+    reverted(node, &reverting).await?;
     for pushed in lessons {
         match merged(node, pushed).await {
             // The node works without a lesson, as it does without any other that its gates refuse.
@@ -198,7 +206,7 @@ async fn merged(node: &Node, pushed: Pushed) -> Result<(), NotTaken> {
         let artifact: ArtifactView = node.get(&format!("/artifacts/{cid}")).await?;
         match artifact.status {
             ArtifactStatus::Merged => return Ok(()),
-            ArtifactStatus::Pending => tokio::time::sleep(Duration::from_millis(200)).await,
+            ArtifactStatus::Pending => tokio::time::sleep(ASK_EVERY).await,
             // `review = "manual"` is the word of the node's owner, and goes before the hub's.
             ArtifactStatus::Review | ArtifactStatus::Ignored | ArtifactStatus::Rejected => {
                 let status = artifact.status.as_str();
@@ -207,4 +215,14 @@ async fn merged(node: &Node, pushed: Pushed) -> Result<(), NotTaken> {
             }
         }
     }
+}
+
+/// Waits until these artifacts are out of the playbook: the node answers a revert before it has merged it.
+async fn reverted(node: &Node, cids: &[String]) -> Result<(), NotTaken> {
+    for path in cids.iter().map(|cid| format!("/artifacts/{cid}")) {
+        while node.get::<ArtifactView>(&path).await?.reverted.is_none() {
+            tokio::time::sleep(ASK_EVERY).await;
+        }
+    }
+    Ok(())
 }

@@ -14,6 +14,8 @@ use sha2::{Digest, Sha256};
 const SETTINGS: &str = "Settings from the cluster's ConfigMap ";
 /// The critique of an artifact with one lesson. Each has its own, so that it can be taken back alone.
 const LESSON: &str = "A lesson from the cluster's ConfigMap";
+/// The critique of a revert.
+pub const CHANGED: &str = "The cluster's ConfigMap changed";
 
 /// One request to the node.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,7 +30,8 @@ pub enum Step {
 
 /// Whether an artifact is ours and still to be judged. No plan holds until it is.
 pub fn is_under_way(artifact: &ArtifactView) -> bool {
-    let ours = artifact.critique == LESSON || artifact.critique.starts_with(SETTINGS);
+    let begins = |words: &str| artifact.critique.starts_with(words);
+    let ours = [SETTINGS, LESSON, CHANGED].into_iter().any(begins);
     ours && artifact.status == ArtifactStatus::Pending
 }
 
