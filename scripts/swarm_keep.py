@@ -6,7 +6,7 @@ are drawn at random, with an owner among them; a draw that takes all three copie
 drawn again, since nothing can repair that. Copies are counted by reading them from each node's own disk.
 Then the dead come back, and the spare copies must go. Prints the times and the bytes moved.
 
-Usage: swarm_keep.py [--nodes 20] [--files 20] [--kib 1024] [--patience 60] [--seed 1] [PAGI]
+Usage: swarm_keep.py [--nodes 20] [--files 20] [--kib 1024] [--patience 60] [--seed 1] [--spare-mo] [PAGI]
 """
 
 import argparse
@@ -77,6 +77,20 @@ def received(nodes):
     return sum(int(float(line.split()[1])) for line in lines if line.startswith("pagi_") and "blocks_in" in line)
 
 
+def gather(swarm):
+    """Starts one node after the other, once the first is MO: an election among all would busy a small machine."""
+    for count, node in enumerate(swarm.nodes):
+        node.spawn([other.address for other in swarm.nodes[: min(count, swarm.bootstraps)]])
+        node.ready()
+        deadline = time.time() + 120
+        while not node.get("/mo")["mo"]:
+            if time.time() > deadline:
+                raise SystemExit(f"{node.name} knows no MO")
+            time.sleep(0.25)
+    swarm.wait_for_union(300)
+    print(f"{len(swarm.nodes)} nodes are one swarm", flush=True)
+
+
 def place(swarm, args, chance):
     """Adds the files and their policies; gives their hashes and their owners, by CID."""
     files, owners = {}, {}
@@ -94,12 +108,12 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     for name, default in [("nodes", 20), ("files", 20), ("kib", 1024), ("patience", 60), ("seed", 1)]:
         parser.add_argument(f"--{name}", type=int, default=default)
+    parser.add_argument("--spare-mo", action="store_true", help="for a machine too slow for an election")
     parser.add_argument("pagi", nargs="?")
     args = parser.parse_args()
     chance, limit = random.Random(args.seed), 300 + 3 * args.patience
     with Swarm(program(args.pagi), args.nodes, bootstraps=2) as swarm:
-        swarm.start()
-        swarm.wait_for_union(600)
+        gather(swarm)
         start = time.perf_counter()
         files, owners = place(swarm, args, chance)
         wait_for("placing", limit, swarm.nodes, files, lambda count: count == COPIES)
@@ -108,8 +122,10 @@ def main():
         verify(swarm.nodes, files)
 
         before, fatal = holders(swarm.nodes, files), 0
+        mo = swarm.nodes[0].get("/mo")["mo"]
+        mortal = [node for node in swarm.nodes if not (args.spare_mo and node.did == mo)]
         while True:
-            dead = set(chance.sample(swarm.nodes, max(1, args.nodes // 5)))
+            dead = set(chance.sample(mortal, max(1, args.nodes // 5)))
             if any(set(found) <= dead for found in before.values()):
                 fatal += 1
             elif dead & set(owners.values()):
