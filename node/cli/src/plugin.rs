@@ -21,7 +21,7 @@ use crate::{
 const BUILT_IN: [(&str, &str); 2] = [
     (
         "pinning",
-        "`pin_remote` and `list_remote_pins` are built in; `pagi ipfs remote add` turns them on",
+        "`pin_remote` and `list_remote_pins` are built in; `pagi ipfs remote add NAME URL TOKEN_FILE` turns them on",
     ),
     (
         "updater",

@@ -339,13 +339,20 @@ impl Copies {
         record.is_some_and(|it| it.stage() == Stage::Fetching && it.body().cid == cid)
     }
 
+    /// Whether a fetch may go on. A newer version of its policy may promise fewer bytes than it was allowed.
+    pub(crate) fn still_allows(&self, fetch: &Fetch) -> bool {
+        let record = self.records.get(&fetch.key);
+        self.lacks(&fetch.key, &fetch.cid)
+            && record.is_some_and(|it| it.body().bytes >= fetch.bytes)
+    }
+
     /// Takes the end of a fetch: the bytes on disk, or none.
     pub(crate) fn fetched(&mut self, key: &str, cid: &str, bytes: Option<u64>, now_ms: u64) {
         let lacks = self.lacks(key, cid);
         let Some(record) = self.records.get_mut(key).filter(|_| lacks) else {
             return;
         };
-        match bytes {
+        match bytes.filter(|bytes| *bytes <= record.body().bytes) {
             Some(bytes) => record.copy = Some((cid.to_owned(), bytes)),
             // An older version stays until the newer one is here.
             None if record.copy.is_some() || *record.owner() == self.me => {

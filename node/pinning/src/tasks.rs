@@ -178,7 +178,7 @@ impl Pinning {
         running.retain(|fetch| match &fetch.job {
             _ if fetch.ended.is_cancelled() => false,
             Job::Friend(fetch) => state.service.fetching(fetch),
-            Job::Swarm(fetch) => state.copies.lacks(&fetch.key, &fetch.cid),
+            Job::Swarm(fetch) => state.copies.still_allows(fetch),
         });
         // What is let go must be so on disk before its blocks are removed.
         self.save(&mut state, false).await?;

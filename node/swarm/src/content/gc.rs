@@ -200,7 +200,12 @@ impl Swarm {
         let store = self.store().await?;
         let (mut open, mut missing) = (vec![root], 0);
         while let Some(cid) = open.pop() {
-            if cid.hash().code() == 0 || !marked.insert(v1(&cid)) {
+            if !marked.insert(v1(&cid)) {
+                continue;
+            }
+            // An identity CID is its own block, and may have links.
+            if cid.hash().code() == 0 {
+                open.extend(links(&cid, cid.hash().digest()).unwrap_or_default());
                 continue;
             }
             if cid.codec() == RAW {

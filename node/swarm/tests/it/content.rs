@@ -401,7 +401,10 @@ async fn garbage_goes_and_what_is_needed_stays() {
     let below = a.swarm.put_block(dag_cbor(&[2; 400]), false).await.unwrap();
     let mut linking = vec![0x81, 0xd8, 0x2a, 0x58, 0x25, 0x00];
     linking.extend(below.to_bytes());
-    let head = a.swarm.put_block(linking, false).await.unwrap();
+    // The link lies in an identity CID, which is no block on disk.
+    let mut outer = vec![0x81, 0xd8, 0x2a, 0x58, 0x2f, 0x00, 0x01, 0x71, 0x00, 0x2a];
+    outer.extend(linking);
+    let head = a.swarm.put_block(outer, false).await.unwrap();
     let unneeded = add(&a.swarm, &content(8, 2 * CHUNK), true).await;
     assert_eq!(blocks(&a).await, 4 + 1 + 1 + 2 + 3);
 
