@@ -34,6 +34,9 @@ async fn every_documented_example_works_and_answers_as_documented() {
             if template.starts_with("/storage") {
                 continue; // The same; the test of storage has real nodes.
             }
+            if template.starts_with("/agents") || template.ends_with("/agent-card.json") {
+                continue; // The tests of agents have real nodes on both sides.
+            }
             if template == "/phones/{name}" {
                 continue; // It needs a paired phone; the tests of rights have one.
             }

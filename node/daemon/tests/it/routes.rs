@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::{http::Http, node::Home};
 
 #[tokio::test]
-async fn five_routes_are_open_and_the_others_want_the_token() {
+async fn six_routes_are_open_and_the_others_want_the_token() {
     let home = Home::new();
     let node = home.start().await;
     let stranger = node.stranger();
@@ -40,6 +40,7 @@ async fn five_routes_are_open_and_the_others_want_the_token() {
             let open = [
                 "/healthz",
                 "/metrics",
+                "/.well-known/agent-card.json",
                 "/.well-known/did.json",
                 "/openapi.json",
                 "/receive",
