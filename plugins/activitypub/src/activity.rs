@@ -61,7 +61,7 @@ pub enum Kind {
     Delete,
 }
 
-/// What a twin is told.
+/// The message for the twin.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Tidings {
     /// What happened.

@@ -386,7 +386,7 @@ impl Machine {
         self.outbox.retain(|message| message.id != id);
     }
 
-    /// Nothing private goes to `room` any more. It is told why, once.
+    /// Nothing private goes to `room` any more. It gets the reason once.
     pub fn close(&mut self, room: &str, why: Closed) {
         self.move_out(room, |_| true);
         let Some(text) = words::closed(why) else {

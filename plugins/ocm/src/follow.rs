@@ -59,7 +59,7 @@ pub fn ready(data_dir: &Path) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Follows `file` until the program is told to end.
+/// Follows `file` until the program is stopped.
 pub fn run(data_dir: &Path, file: &Path) -> ExitCode {
     let ended = tokio::runtime::Builder::new_current_thread()
         .enable_all()

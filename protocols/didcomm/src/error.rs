@@ -167,7 +167,7 @@ impl DidcommError {
         }
     }
 
-    /// What the sender is told. It names nothing from inside the envelope: anybody may have posted it.
+    /// The answer to the sender. It names nothing from inside the envelope: anybody may have posted it.
     #[must_use]
     pub fn problem(&self) -> Problem {
         let hint = match self {

@@ -31,7 +31,7 @@ pub struct Playbook {
     pub name: String,
     /// `version`, or `meta.version`.
     pub version: String,
-    /// What a twin is told.
+    /// The message for the twin.
     pub instructions: Instructions,
     /// What a twin must not do.
     pub ethics: Ethics,
@@ -51,7 +51,7 @@ pub struct Playbook {
     pub memory: Value,
 }
 
-/// What a twin is told.
+/// The message for the twin.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Instructions {
     /// The system prompt; the legacy form has nothing else.

@@ -26,7 +26,7 @@ const EMAIL: &str = "pagi@localhost";
 const MAX_LESSONS: usize = 256;
 /// Time for one call of `git`.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// What a `git` that is killed leaves behind, and none runs beside.
+/// Lock files that a killed `git` leaves. Only one job runs at a time, so they are stale.
 pub(super) const LOCKS: [&str; 5] = [
     "index.lock",
     "config.lock",

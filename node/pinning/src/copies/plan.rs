@@ -64,7 +64,7 @@ impl Copies {
         requests
     }
 
-    /// Copies for another swarm stay, but nobody here is told of them.
+    /// Copies for another swarm stay, but are not reported in this one.
     fn of_this_swarm(&self) -> impl Iterator<Item = &Record> {
         let records = self.records.values();
         records.filter(|record| record.body().swarm == self.swarm)

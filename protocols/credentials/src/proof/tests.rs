@@ -2,7 +2,7 @@ use serde_json::json;
 
 use super::*;
 
-/// A document whose proof has the given members beside the usual ones, soundly signed.
+/// A document whose proof has these extra members, validly signed.
 fn signed_with(members: &[(&str, Value)]) -> Value {
     let signer = SigningIdentity::from_seed(&[1; 32]);
     let document = json!({"@context": ["urn:a", "urn:b"], "claim": 1});
