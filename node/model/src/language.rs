@@ -8,12 +8,20 @@ use std::{path::Path, sync::Arc};
 use rten::{Model, NodeId, RunOptions, ThreadPool, Value, ValueOrView};
 use rten_tensor::{AsView, Layout, NdTensor, Tensor};
 
-use crate::{convert::names, error::ModelFault, grammar::Grammars, tokens::Tokens};
+use crate::{
+    convert::names,
+    decoder::{self, Cache, Decoder},
+    error::ModelFault,
+    grammar::Grammars,
+    tokens::Tokens,
+};
 
 /// So many tokens are read at a time. Between two such parts a reader can be stopped.
 const AT_ONCE: usize = 256;
 /// Up to so many tokens are read faster one by one: for several the engine first unpacks every weight.
 const ONE_BY_ONE: usize = 3;
+/// The same with a [`Decoder`].
+const ONE_BY_ONE_DECODED: usize = 16;
 /// The store for what was read grows by so many tokens.
 const GROWTH: usize = 512;
 /// The most tokens that are read and written for one goal. A store for more takes much memory.
@@ -24,12 +32,11 @@ const MOST_KEPT: usize = 3;
 /// Texts that share no more than this begin alike by chance: each has its own place.
 const BY_CHANCE: usize = 16;
 
-/// Keys or values of one layer, `[1, heads, tokens, size]`.
-type Cache = NdTensor<f32, 4>;
-
 /// A loaded model with what it has read.
 pub struct Language {
     model: Model,
+    /// Has the weights, where it reads single tokens faster than `model`.
+    decoder: Option<Decoder>,
     tokens: Tokens,
     grammars: Option<Grammars>,
     threads: Arc<ThreadPool>,
@@ -71,7 +78,7 @@ impl Language {
     pub(crate) fn load(folder: &Path, threads: Arc<ThreadPool>) -> Result<Self, ModelFault> {
         let path = folder.join("model.onnx");
         let damaged = |reason: &str| ModelFault::damaged(&path, reason);
-        let model = Model::load_file(&path).map_err(|error| damaged(&error.to_string()))?;
+        let (model, decoder) = decoder::load(&path)?;
         let node = |name: &str| {
             let node = model.find_node(name);
             node.ok_or_else(|| damaged(&format!("it has no `{name}`")))
@@ -105,6 +112,7 @@ impl Language {
             total: node(names::TOTAL)?,
             scores: node(names::SCORES)?,
             model,
+            decoder,
             threads,
             layers,
             read: Vec::new(),
@@ -156,6 +164,13 @@ impl Language {
         self.back_to(same);
         let mut scores = Vec::new();
         let rest = text.get(same..).unwrap_or_default();
+        if rest.len() <= ONE_BY_ONE_DECODED && self.decoder.is_some() {
+            return if stopped() {
+                Err(ModelFault::Stopped)
+            } else {
+                self.decode(rest)
+            };
+        }
         let at_once = if rest.len() <= ONE_BY_ONE { 1 } else { AT_ONCE };
         for part in rest.chunks(at_once) {
             if stopped() {
@@ -200,6 +215,34 @@ impl Language {
         }
     }
 
+    /// As [`Language::run`], by the [`Decoder`].
+    fn decode(&mut self, tokens: &[u32]) -> Result<Vec<f32>, ModelFault> {
+        // After a failure nothing counts as read.
+        let mut read = std::mem::take(&mut self.read);
+        let total = read.len() + tokens.len();
+        let mut caches: Vec<Cache> = self
+            .layers
+            .iter_mut()
+            .map(|layer| layer.with_room(total))
+            .collect();
+        let decoder = self.decoder.as_ref();
+        let scores = self.threads.run(|| {
+            let mut state = Vec::new();
+            for token in tokens {
+                state = decoder?.read(*token, read.len(), &mut caches)?;
+                read.push(*token);
+            }
+            decoder?.scores(&state)
+        });
+        let scores =
+            scores.ok_or_else(|| ModelFault::engine("its weights do not fit each other"))?;
+        for (layer, cache) in self.layers.iter_mut().zip(caches) {
+            layer.cache = Some(cache);
+        }
+        self.read = read;
+        Ok(scores)
+    }
+
     /// Reads `tokens` after what was read, and scores what follows the last of them.
     fn run(&mut self, tokens: &[u32]) -> Result<Vec<f32>, ModelFault> {
         let total = self.read.len() + tokens.len();
@@ -214,6 +257,11 @@ impl Language {
             (self.last, ints(vec![total as i32 - 1])),
             (self.total, Tensor::from(total as i32).into()),
         ];
+        inputs.extend(
+            self.decoder
+                .iter()
+                .flat_map(|decoder| decoder.lend(&self.model)),
+        );
         let mut outputs = vec![self.scores];
         for layer in &mut self.layers {
             inputs.push((layer.past, layer.with_room(total).into()));

@@ -10,6 +10,7 @@
 mod catalogue;
 mod chat;
 mod convert;
+mod decoder;
 mod error;
 mod fetch;
 mod files;

@@ -13,7 +13,7 @@ use crate::{
 };
 
 const WIDTH: usize = 64;
-const INNER: usize = 96;
+const INNER: usize = 128;
 const CONTROLS: [&str; 3] = ["<|endoftext|>", "<|im_start|>", "<|im_end|>"];
 
 /// Writes the files of a model as a hub has them.
@@ -115,6 +115,20 @@ fn what_was_read_before_changes_nothing_but_the_time() {
         let text: Vec<u32> = (0..300).map(|n| 3 + n * step % 250).collect();
         let scores = other.next(&text, &|| false).unwrap();
         assert_eq!(near(&fresh, &scores), step == 7, "{step}");
+    }
+}
+
+#[test]
+fn a_text_scores_the_same_whether_it_is_read_at_once_or_token_by_token() {
+    let ((_dir, mut at_once), (_other, mut by_token)) = (language(), language());
+    // Past the first growth of the store.
+    let text: Vec<u32> = (0..540).map(|n| 3 + n * 7 % 250).collect();
+    for length in 1..=text.len() {
+        let scores = by_token.next(&text[..length], &|| false).unwrap();
+        if length % 60 == 0 {
+            let expected = at_once.next(&text[..length], &|| false).unwrap();
+            assert!(near(&expected, &scores), "{length}");
+        }
     }
 }
 

@@ -152,7 +152,8 @@ fn attribute((name, value): &(&str, Attribute)) -> AttributeProto {
     attribute
 }
 
-fn described(name: &str, kind: DataType, shape: &[Option<usize>]) -> ValueInfoProto {
+/// An input or output; `None` stands for a length that varies.
+pub(crate) fn described(name: &str, kind: DataType, shape: &[Option<usize>]) -> ValueInfoProto {
     let dimension = |(at, size): (usize, &Option<usize>)| Dimension {
         dim_value: size.map(|size| size as i64),
         dim_param: size.is_none().then(|| format!("{name}_{at}")),

@@ -14,9 +14,12 @@ use std::path::Path;
 use rten_onnx::onnx::DataType;
 use serde::{Deserialize, de::DeserializeOwned};
 
-pub(crate) use self::decoder::names;
+pub(crate) use self::{
+    blocks::{BLOCK, Blocks},
+    decoder::names,
+    graph::described,
+};
 use self::{
-    blocks::Blocks,
     graph::{Attribute, Graph},
     weights::{Tensor, Weights},
 };
