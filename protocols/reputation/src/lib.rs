@@ -108,19 +108,10 @@ pub fn standings(
     flow: &Flow,
     now_s: u64,
 ) -> BTreeMap<Did, Standing> {
-    let mut newest: BTreeMap<(&Did, &Did), &Vouch> = BTreeMap::new();
-    for vouch in vouches.iter().filter(|vouch| vouch.issuer != vouch.subject) {
-        let place = newest
-            .entry((&vouch.issuer, &vouch.subject))
-            .or_insert(vouch);
-        let newness = |vouch: &Vouch| (vouch.issued_s, vouch.score.to_bits());
-        if newness(vouch) > newness(place) {
-            *place = vouch;
-        }
-    }
+    let newest = newest_vouches(vouches);
     let mut by_issuer: BTreeMap<&Did, Vec<(&Vouch, f64)>> = BTreeMap::new();
     let mut named: BTreeMap<Did, Standing> = BTreeMap::new();
-    for &vouch in newest.values() {
+    for &vouch in &newest {
         named.entry(vouch.subject.clone()).or_default();
         let weight = vouch.weight(flow, now_s);
         if weight != 0.0 {
@@ -146,71 +137,14 @@ pub fn standings(
     ring.sort();
     ring.dedup();
     for step in 1..=flow.max_rings {
-        let mut next: Vec<Did> = Vec::new();
-        let mut warned: Vec<(Did, Share)> = Vec::new();
+        let mut shares = Vec::new();
         for issuer in &ring {
-            let held = named.get(issuer).map_or(0.0, |one| one.standing);
             let given = by_issuer.get(issuer).map_or(&[][..], Vec::as_slice);
-            // What one vouches with beyond a whole is divided, so that nobody passes on more than
-            // they have.
-            let outward = |vouch: &Vouch| {
-                named
-                    .get(&vouch.subject)
-                    .is_some_and(|one| one.ring.is_none_or(|ring| ring >= step))
-            };
-            let total: f64 = given
-                .iter()
-                .filter(|(vouch, _)| outward(vouch))
-                .map(|(_, weight)| weight.abs())
-                .sum();
-            let mut shares = Vec::new();
-            for (vouch, weight) in given.iter().filter(|(vouch, _)| outward(vouch)) {
-                let adds = held * flow.passed_on * weight / total.max(1.0);
-                shares.push((
-                    vouch.subject.clone(),
-                    Share {
-                        issuer: issuer.clone(),
-                        issuer_standing: held,
-                        score: vouch.score,
-                        freshness: vouch.freshness(flow, now_s),
-                        adds,
-                    },
-                ));
-            }
-            for (subject, share) in shares {
-                if share.adds < 0.0 {
-                    warned.push((subject, share));
-                    continue;
-                }
-                if let Some(one) = named.get_mut(&subject) {
-                    if one.ring.is_none() {
-                        one.ring = Some(step);
-                        next.push(subject);
-                    }
-                    one.shares.push(share);
-                }
-            }
+            shares.extend(passed_on_by(issuer, given, &named, step, flow, now_s));
         }
-        // A warning takes from whom this ring reached, and brings nobody in.
-        for (subject, share) in warned {
-            if let Some(one) = named.get_mut(&subject)
-                && one.ring == Some(step)
-            {
-                one.shares.push(share);
-            }
-        }
-        for did in &next {
-            if let Some(one) = named.get_mut(did) {
-                let sum: f64 = one.shares.iter().map(|share| share.adds).sum();
-                let best = one.shares.iter().filter(|share| share.adds > 0.0);
-                let best = best.map(|share| share.issuer_standing).fold(0.0, f64::max);
-                one.standing = sum.clamp(0.0, best * flow.passed_on);
-            }
-        }
-        next.sort();
-        ring = next;
+        ring = form_ring(&mut named, shares, step, flow);
     }
-    for vouch in newest.values() {
+    for vouch in newest {
         if let Some(one) = named.get_mut(&vouch.subject)
             && !one.shares.iter().any(|share| share.issuer == vouch.issuer)
         {
@@ -218,6 +152,103 @@ pub fn standings(
         }
     }
     named
+}
+
+/// The newest vouch of each issuer for each other subject, ordered by issuer and subject.
+fn newest_vouches(vouches: &[Vouch]) -> Vec<&Vouch> {
+    let mut newest: BTreeMap<(&Did, &Did), &Vouch> = BTreeMap::new();
+    for vouch in vouches.iter().filter(|vouch| vouch.issuer != vouch.subject) {
+        let place = newest
+            .entry((&vouch.issuer, &vouch.subject))
+            .or_insert(vouch);
+        let newness = |vouch: &Vouch| (vouch.issued_s, vouch.score.to_bits());
+        if newness(vouch) > newness(place) {
+            *place = vouch;
+        }
+    }
+    newest.into_values().collect()
+}
+
+/// What `issuer` passes on to ring `step` by the vouches it has `given`, each with its weight.
+fn passed_on_by(
+    issuer: &Did,
+    given: &[(&Vouch, f64)],
+    named: &BTreeMap<Did, Standing>,
+    step: usize,
+    flow: &Flow,
+    now_s: u64,
+) -> Vec<(Did, Share)> {
+    let held = named.get(issuer).map_or(0.0, |one| one.standing);
+    let outward = |vouch: &Vouch| {
+        named
+            .get(&vouch.subject)
+            .is_some_and(|one| one.ring.is_none_or(|ring| ring >= step))
+    };
+    // What one vouches with beyond a whole is divided, so that nobody passes on more than
+    // they have.
+    let total: f64 = given
+        .iter()
+        .filter(|(vouch, _)| outward(vouch))
+        .map(|(_, weight)| weight.abs())
+        .sum();
+    let mut shares = Vec::new();
+    for (vouch, weight) in given.iter().filter(|(vouch, _)| outward(vouch)) {
+        let adds = held * flow.passed_on * weight / total.max(1.0);
+        shares.push((
+            vouch.subject.clone(),
+            Share {
+                issuer: issuer.clone(),
+                issuer_standing: held,
+                score: vouch.score,
+                freshness: vouch.freshness(flow, now_s),
+                adds,
+            },
+        ));
+    }
+    shares
+}
+
+/// Hands out `shares` and sets the standing of those whom they bring into ring `step`; returns that ring.
+fn form_ring(
+    named: &mut BTreeMap<Did, Standing>,
+    shares: Vec<(Did, Share)>,
+    step: usize,
+    flow: &Flow,
+) -> Vec<Did> {
+    let mut next: Vec<Did> = Vec::new();
+    let mut warned: Vec<(Did, Share)> = Vec::new();
+    for (subject, share) in shares {
+        if share.adds < 0.0 {
+            warned.push((subject, share));
+            continue;
+        }
+        // A share of nothing would fix the subject in this ring, where farther vouches no longer count.
+        if let Some(one) = named.get_mut(&subject).filter(|_| share.adds > 0.0) {
+            if one.ring.is_none() {
+                one.ring = Some(step);
+                next.push(subject);
+            }
+            one.shares.push(share);
+        }
+    }
+    // A warning takes from whom this ring reached, and brings nobody in.
+    for (subject, share) in warned {
+        if let Some(one) = named.get_mut(&subject)
+            && one.ring == Some(step)
+        {
+            one.shares.push(share);
+        }
+    }
+    for did in &next {
+        if let Some(one) = named.get_mut(did) {
+            let sum: f64 = one.shares.iter().map(|share| share.adds).sum();
+            let best = one.shares.iter().filter(|share| share.adds > 0.0);
+            let best = best.map(|share| share.issuer_standing).fold(0.0, f64::max);
+            one.standing = sum.clamp(0.0, best * flow.passed_on);
+        }
+    }
+    next.sort();
+    next
 }
 
 #[cfg(test)]
@@ -248,6 +279,24 @@ mod tests {
     fn of(roots: &[u16], vouches: &[Vouch]) -> BTreeMap<Did, Standing> {
         let roots: Vec<Did> = roots.iter().map(|n| did(*n)).collect();
         standings(&roots, vouches, &Flow::default(), NOW)
+    }
+
+    #[test]
+    fn a_member_without_standing_keeps_nobody_down() {
+        let others = [
+            // 1 is vouched for and warned of alike.
+            vouch(0, 1, 0.5),
+            vouch(9, 1, -1.0),
+            vouch(0, 2, 0.5),
+            vouch(2, 3, 1.0),
+            vouch(3, 4, 1.0),
+        ];
+        let alone = of(&[0, 9], &others);
+        assert!(alone[&did(1)].standing == 0.0 && alone[&did(4)].standing > 0.0);
+        for score in [-1.0, 1.0] {
+            let seen = of(&[0, 9], &[&others[..], &[vouch(1, 4, score)]].concat());
+            assert_eq!(seen[&did(4)].standing, alone[&did(4)].standing);
+        }
     }
 
     #[test]
