@@ -94,12 +94,13 @@ def set_up(hub):
 
 def installing(hub, node, token):
     installed = node.pagi("plugin", "install", "ocm")
-    check("the plugin installs without settings or a kubeconfig", "failed" not in installed, installed)
-    answer = node.tool("list_clusters")
-    check("a call then names the missing kubeconfig", fails(answer, "kubeconfig"), answer)
+    check("without a kubeconfig the plugin is refused", fails(installed, "kubeconfig"), installed)
     default = pathlib.Path.home() / ".kube/config"
     default.parent.mkdir()
     shutil.copy(hub.kubeconfig("shipped", token), default)
+    installed = node.pagi("plugin", "install", "ocm", "--set", "context=nope")
+    check("so is a context that the kubeconfig lacks", fails(installed, "nope"), installed)
+    node.pagi("plugin", "install", "ocm")
     answer = node.tool("list_clusters")
     check("the default kubeconfig is used once it is there", len(answer.get("clusters", [])) == 22, answer)
     default.unlink()

@@ -19,6 +19,7 @@ use crate::{
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
 const CARD_TIMEOUT: Duration = Duration::from_secs(20);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_CARD_BYTES: usize = 1 << 20;
 const MAX_ANSWER_BYTES: usize = 16 << 20;
 const MAX_POLL_PAUSE: Duration = Duration::from_secs(2);
@@ -31,9 +32,12 @@ pub enum ClientError {
     /// It was not reached.
     #[error(transparent)]
     Web(#[from] WebError),
-    /// It wants a token, or another one.
-    #[error("it does not let us in (HTTP {0}); add it with --token")]
-    Unauthorized(u16),
+    /// It wants a token, and none was given.
+    #[error("it wants a token, and none was given (HTTP {0})")]
+    TokenMissing(u16),
+    /// It does not take the token or the headers that were given.
+    #[error("it refuses the token or headers that were given (HTTP {0})")]
+    TokenRefused(u16),
     /// It cannot answer now.
     #[error("it is busy or out of order (HTTP {0}); try again later")]
     Busy(u16),
@@ -137,7 +141,10 @@ async fn fetch(
     let response = response.map_err(WebError::from)?;
     let status = response.status();
     if [401, 403].contains(&status.as_u16()) {
-        return Err(ClientError::Unauthorized(status.as_u16()));
+        return Err(match headers.is_empty() {
+            true => ClientError::TokenMissing(status.as_u16()),
+            false => ClientError::TokenRefused(status.as_u16()),
+        });
     }
     if [408, 429, 502, 503, 504].contains(&status.as_u16()) {
         return Err(ClientError::Busy(status.as_u16()));
@@ -263,6 +270,22 @@ impl RemoteAgent {
             body = body.get_mut("result").map(Value::take).unwrap_or_default();
         }
         serde_json::from_value(body).map_err(malformed)
+    }
+
+    /// Asks for a task that does not exist, to learn whether the agent lets us in.
+    ///
+    /// # Errors
+    /// [`ClientError::TokenMissing`], [`ClientError::TokenRefused`]. Any other answer, or none, is no refusal.
+    pub async fn check_access(&self, web: &Outbound) -> Result<(), ClientError> {
+        let id = uuid::Uuid::new_v4().to_string();
+        let path = ["tasks", id.as_str()];
+        let asking = self.call::<Value>(web, methods::GET_TASK, &path, json!({"id": id}));
+        match tokio::time::timeout(CHECK_TIMEOUT, asking).await {
+            Ok(Err(error @ (ClientError::TokenMissing(_) | ClientError::TokenRefused(_)))) => {
+                Err(error)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Gives the agent a task and waits until it ends or asks back. Dropping the future cancels the task.

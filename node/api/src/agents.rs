@@ -88,6 +88,9 @@ pub struct AddedAgent {
     pub description: String,
     /// The names of its skills.
     pub skills: Vec<String>,
+    /// Requests that it says it serves.
+    #[serde(default)]
+    pub examples: Vec<String>,
     /// The `did:key` that signed its card. Other kinds of keys are not checked.
     pub signed_by: Option<String>,
 }
@@ -97,7 +100,7 @@ pub struct AddedAgent {
 pub trait OtherAgents: Send + Sync {
     /// All of them.
     async fn list(&self) -> Vec<AddedAgent>;
-    /// Reads an agent's card, and makes it a tool.
+    /// Reads an agent's card and, unless the agent refuses us, makes it a tool.
     async fn add(&self, request: AddAgent) -> Result<AddedAgent, ApiError>;
     /// Forgets an agent, its token and its tool.
     async fn remove(&self, name: &str) -> Result<AddedAgent, ApiError>;

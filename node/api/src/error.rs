@@ -282,6 +282,14 @@ pub enum ApiError {
     /// A fault of the node itself. 500.
     #[error("{0}")]
     Internal(String),
+    /// Another error, with a next step that fits better than the one of its code.
+    #[error("{error}")]
+    Advised {
+        /// What went wrong.
+        error: Box<ApiError>,
+        /// What the user does about it.
+        next: String,
+    },
 }
 
 impl ApiError {
@@ -300,10 +308,20 @@ impl ApiError {
         Self::Internal(cause.to_string())
     }
 
+    /// This error with its own next step.
+    #[must_use]
+    pub fn with_next(self, next: impl Into<String>) -> Self {
+        Self::Advised {
+            error: Box::new(self),
+            next: next.into(),
+        }
+    }
+
     /// The HTTP status.
     #[must_use]
     pub const fn status(&self) -> u16 {
         match self {
+            Self::Advised { error, .. } => error.status(),
             Self::Malformed(_) => 400,
             Self::Unauthorized(_) => 401,
             Self::Forbidden(_) | Self::FoundersOnly(_) | Self::Stopped { .. } => 403,
@@ -332,6 +350,7 @@ impl ApiError {
             Self::OrchestratorOnly { .. } => Code::OrchestratorOnly,
             Self::OpenSwarm(_) => Code::OpenSwarm,
             Self::FixedTool(_) => Code::FixedTool,
+            Self::Advised { error, .. } => error.code(),
             _ => Code::of_status(self.status()),
         }
     }
@@ -362,6 +381,13 @@ impl ApiError {
     pub fn problem(&self) -> Problem {
         let (kind, title) = self.kind();
         let next = match self {
+            Self::Advised { error, next } => {
+                let next = next.clone();
+                return Problem {
+                    next,
+                    ..error.problem()
+                };
+            }
             Self::NotFound { what, .. } => what.words().1.unwrap_or(Code::NotFound.next()),
             Self::OrchestratorOnly {
                 next: Some(next), ..

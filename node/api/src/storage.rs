@@ -76,7 +76,7 @@ pub struct RemotePin {
     pub details: Option<String>,
 }
 
-/// `POST /storage/friends`. A name that exists gets a new token and quota, and keeps its pins.
+/// `POST /storage/friends`. A name that exists gets the new quota, and keeps its token and pins.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct NewFriend {
     /// Letters, digits, `-`, `_` and `.`.
@@ -94,8 +94,8 @@ pub struct NewFriend {
 pub struct FriendAccess {
     /// The URL of the pinning service.
     pub endpoint: String,
-    /// The access token.
-    pub token: String,
+    /// The access token; none for a friend who has one already.
+    pub token: Option<String>,
 }
 
 /// Someone who may pin on this node.
@@ -210,8 +210,13 @@ pub trait Storage: Send + Sync {
     async fn unpin_remote(&self, service: &str, cid: &str) -> Result<Vec<RemotePin>, ApiError>;
     /// Where friends are served; none without friends.
     async fn listen(&self) -> Option<SocketAddr>;
-    /// Lets a friend pin here and gives the token. All friends are served at `listen` from now on.
-    async fn add_friend(&self, friend: NewFriend, listen: SocketAddr) -> Result<String, ApiError>;
+    /// Lets a friend pin here, and gives the token if the friend is new. All friends are served at `listen`
+    /// from now on.
+    async fn add_friend(
+        &self,
+        friend: NewFriend,
+        listen: SocketAddr,
+    ) -> Result<Option<String>, ApiError>;
     /// Ends a friend's token and removes the pins.
     async fn remove_friend(&self, name: &str) -> Result<(), ApiError>;
     /// Answers a friend by the IPFS Pinning Service API 1.0: the HTTP status and the body.

@@ -38,6 +38,11 @@ impl Twin {
     pub fn is_active(&self) -> bool {
         self.state.get("status").and_then(Value::as_str) == Some("active")
     }
+
+    /// The twin that acts where none is named: of `twins`, oldest first, the first active one, or else the first.
+    pub fn default_of(twins: impl IntoIterator<Item = Self>) -> Option<Self> {
+        twins.into_iter().min_by_key(|twin| !twin.is_active())
+    }
 }
 
 /// `GET /twins/{id}/did`.

@@ -81,6 +81,15 @@ pub async fn agent(command: AgentCommand, ctx: &Context) -> anyhow::Result<()> {
     }
 }
 
+/// The example to try first: a question if there is one, since an order may change something.
+fn first_request(examples: &[String]) -> &str {
+    // A stranger's text must not break out of the quotes in the user's shell.
+    let is_plain = |text: &&str| !text.trim().is_empty() && !text.contains(['\'', '\\']);
+    let mut plain = examples.iter().map(String::as_str).filter(is_plain);
+    let question = plain.clone().find(|text| text.ends_with('?'));
+    question.or(plain.next()).unwrap_or("What can you do?")
+}
+
 fn added(agent: &AddedAgent) -> String {
     let signer = agent
         .signed_by
@@ -95,13 +104,28 @@ fn added(agent: &AddedAgent) -> String {
         format!("  skills: {:.200}", agent.skills.join(", ")),
         format!("  card signed by {signer}"),
     ];
+    // As a goal, the example might be answered by one of this node's own tools.
     let next = format!(
-        "try: pagi ask 'Ask {} \"What can you do?\"'",
-        agent.name.replace('_', " ")
+        "try: pagi tool call {} text='{}'",
+        agent.tool,
+        render::clean_line(first_request(&agent.examples))
     );
     format!(
         "{}\n{}",
         lines.map(|line| render::clean_line(&line)).join("\n"),
         render::dim(&next)
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_question_is_suggested_first_and_nothing_that_leaves_its_quotes() {
+        let examples = ["'; rm -r ~; '?", "Sell it", "Is it late?"].map(String::from);
+        assert_eq!(first_request(&examples), examples[2]);
+        assert_eq!(first_request(&examples[..2]), examples[1]);
+        assert_eq!(first_request(&examples[..1]), first_request(&[]));
+    }
 }

@@ -84,7 +84,7 @@ pub enum CredCommand {
     },
     /// Take a credential back that a twin of this node issued, and tell the swarm
     Revoke {
-        /// Its id in `pagi cred list`, or the last letters of it
+        /// Its id in `pagi cred list`, or the first or last letters of it
         id: String,
     },
     /// Show how far a DID is believed here, and why
@@ -139,6 +139,9 @@ pub async fn cred(command: CredCommand, ctx: &Context) -> anyhow::Result<()> {
             ctx.show(&issued, || render::clean_text(&format!("{issued:#}")))?;
             if !ctx.json {
                 ctx.note(&render::dim(&about(&issued, publish)));
+                if let Some(score) = score.filter(|score| *score > 1.0) {
+                    ctx.note(&format!("scores go from 0 to 1; nodes count {score} as 1"));
+                }
             }
             Ok(())
         }
@@ -157,16 +160,8 @@ pub async fn cred(command: CredCommand, ctx: &Context) -> anyhow::Result<()> {
         }
         CredCommand::Revoke { id } => {
             let kept: Vec<CredentialView> = client.get("/credentials").await?;
-            let found: Vec<&CredentialView> =
-                kept.iter().filter(|one| one.id.ends_with(&id)).collect();
-            let [one] = found.as_slice() else {
-                return Err(CliError::usage(
-                    format!("`{id}` stands for {} credentials", found.len()),
-                    "`pagi cred list` shows the credentials there are",
-                )
-                .into());
-            };
-            let path = format!("/credentials/{}/revoke", encode(&one.id));
+            let id = whole_id(&id, kept.iter().map(|one| one.id.as_str()))?;
+            let path = format!("/credentials/{}/revoke", encode(id));
             let revoked: CredentialView = client.post(&path, &json!({})).await?;
             ctx.show(&revoked, || {
                 let (id, status) = (&revoked.id, &revoked.status);
@@ -181,6 +176,22 @@ pub async fn cred(command: CredCommand, ctx: &Context) -> anyhow::Result<()> {
         CredCommand::Verify { file, contexts } => verify(&file, &contexts, &client, ctx).await,
         CredCommand::Context(command) => contexts::run(command, &client, ctx).await,
     }
+}
+
+/// The only one of `ids` that begins or ends with `part`.
+fn whole_id<'a>(part: &str, ids: impl Iterator<Item = &'a str>) -> Result<&'a str, CliError> {
+    let found: Vec<&str> = ids
+        .filter(|id| !part.is_empty() && (id.starts_with(part) || id.ends_with(part)))
+        .collect();
+    let cause = match found[..] {
+        [one] => return Ok(one),
+        [] => format!("no credential's id begins or ends with `{part}`"),
+        _ => format!("`{part}` stands for {} credentials", found.len()),
+    };
+    Err(CliError::usage(
+        cause,
+        "`pagi cred list` shows the credentials there are",
+    ))
 }
 
 async fn verify(
@@ -385,6 +396,17 @@ mod tests {
                 text.contains(&format!("  2026-01-31  {says}  ")),
                 "{says}: {text}"
             );
+        }
+    }
+
+    #[test]
+    fn either_end_of_an_id_names_a_credential_if_no_other_has_it() {
+        let find = |part: &str| whole_id(part, ["bafyone", "bafytwo"].into_iter()).ok();
+        for part in ["bafyone", "bafyo", "ne"] {
+            assert_eq!(find(part), Some("bafyone"), "{part}");
+        }
+        for part in ["bafy", "yon", ""] {
+            assert_eq!(find(part), None, "{part}");
         }
     }
 

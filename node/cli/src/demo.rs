@@ -222,6 +222,52 @@ async fn ask_again(
     Ok(row)
 }
 
+/// Waits for the election; returns the MO's DID and its place among `nodes`.
+async fn await_election(
+    nodes: &[DemoNode],
+    narrator: &Narrator<'_>,
+) -> Result<(String, usize), CliError> {
+    let what = match nodes.len() {
+        1 => "the node to elect itself Master Orchestrator",
+        _ => "the nodes to meet and elect a Master Orchestrator",
+    };
+    let mo = wait(narrator.start, what, || agreed_mo(nodes)).await?;
+    let mo_index = nodes
+        .iter()
+        .position(|node| node.ready.did == mo)
+        .unwrap_or(0);
+    narrator.say(&format!(
+        "{} elected: node {mo_index} is Master Orchestrator",
+        narrator.clock()
+    ));
+    Ok((mo, mo_index))
+}
+
+/// Gives the goal to a new twin of the node `worker`.
+async fn ask_first(
+    nodes: &[DemoNode],
+    worker: usize,
+    goal: &str,
+    narrator: &Narrator<'_>,
+) -> Result<Interaction, CliError> {
+    let twin = make_twin(at(nodes, worker)?).await?;
+    narrator.say(&render::bold(&format!(
+        "{} node {worker}'s twin gets the goal: {goal}",
+        narrator.clock()
+    )));
+    let first = ask(at(nodes, worker)?, &twin, goal, |step| {
+        narrator.say(&render::step_line(step, narrator.ctx.width));
+    })
+    .await?;
+    narrator.say(&format!(
+        "{} {}: {}",
+        narrator.clock(),
+        status(first.status),
+        render::clean_text(&first.output)
+    ));
+    Ok(first)
+}
+
 async fn play(args: &DemoArgs, ctx: &Context, dir: &Path) -> anyhow::Result<()> {
     let narrator = Narrator {
         ctx,
@@ -231,24 +277,7 @@ async fn play(args: &DemoArgs, ctx: &Context, dir: &Path) -> anyhow::Result<()> 
     let (say, clock) = (|text: String| narrator.say(&text), || narrator.clock());
     let goal = args.goal.clone().unwrap_or_else(|| DEFAULT_GOAL.to_owned());
     let nodes = launch_all(args.nodes, dir, &narrator).await?;
-
-    let mo = wait(
-        start,
-        match args.nodes {
-            1 => "the node to elect itself Master Orchestrator",
-            _ => "the nodes to meet and elect a Master Orchestrator",
-        },
-        || agreed_mo(&nodes),
-    )
-    .await?;
-    let mo_index = nodes
-        .iter()
-        .position(|node| node.ready.did == mo)
-        .unwrap_or(0);
-    say(format!(
-        "{} elected: node {mo_index} is Master Orchestrator",
-        clock()
-    ));
+    let (mo, mo_index) = await_election(&nodes, &narrator).await?;
 
     // A node that is not MO works, so that the artifact really crosses the network.
     let worker = if nodes.len() > 1 {
@@ -257,21 +286,7 @@ async fn play(args: &DemoArgs, ctx: &Context, dir: &Path) -> anyhow::Result<()> 
         0
     };
     let before: PlaybookView = at(&nodes, worker)?.client.get("/playbook").await?;
-    let twin = make_twin(at(&nodes, worker)?).await?;
-    say(render::bold(&format!(
-        "{} node {worker}'s twin gets the goal: {goal}",
-        clock()
-    )));
-    let first = ask(at(&nodes, worker)?, &twin, &goal, |step| {
-        say(render::step_line(step, ctx.width));
-    })
-    .await?;
-    say(format!(
-        "{} {}: {}",
-        clock(),
-        status(first.status),
-        render::clean_text(&first.output)
-    ));
+    let first = ask_first(&nodes, worker, &goal, &narrator).await?;
 
     let mut after = before.clone();
     // Without a lesson there is nothing to adopt.
@@ -322,8 +337,13 @@ async fn play(args: &DemoArgs, ctx: &Context, dir: &Path) -> anyhow::Result<()> 
     for node in nodes {
         node.stop().await;
     }
+    conclude(&report, ctx)
+}
+
+/// Prints the result where it alone is wanted; fails unless the goal was reached.
+fn conclude(report: &Report, ctx: &Context) -> anyhow::Result<()> {
     if ctx.json {
-        ctx.document(&report)?;
+        ctx.document(report)?;
     } else if ctx.quiet {
         ctx.print(&render::clean_text(&report.output))?;
     }

@@ -77,7 +77,7 @@ pub enum IpfsCommand {
     Gc,
     /// Write content as a CAR, to standard output unless told otherwise, and say its Filecoin piece
     Export {
-        /// The content id
+        /// The content id, with the way from there: CID/folder/file
         cid: String,
         /// The file to write; it must not exist
         #[arg(short, long, value_name = "FILE")]
@@ -216,6 +216,16 @@ impl Place {
             fetch.query(),
             encode(&self.path)
         )
+    }
+
+    /// The content id of what the names lead to.
+    async fn resolve(&self, fetch: &FetchArgs, client: &Client) -> Result<String, CliError> {
+        if self.path.is_empty() {
+            return Ok(self.text.clone());
+        }
+        let listing = client.get(&self.url("ls", fetch)).await;
+        let listing: Listing = listing.map_err(|error| self.explain(error))?;
+        Ok(listing.entry.cid)
     }
 
     /// A failure of what was asked of this place: where there is no such name, with what shows those

@@ -4,15 +4,18 @@
 //! branch `swarm/improvement/{timestamp}-{uuid}` with `hive_artifacts/{uuid}.toml` and the playbook as
 //! it would be. Off unless `[hive.git] remote` is set. What people change on the main branch is offered
 //! as an artifact, and the playbook is written there again only when that change is adopted. A worker
-//! runs the `git` program one job at a time; the tools only queue, so a slow or missing forge holds
-//! nothing up. How each job ended is in the audit log.
+//! runs the `git` program one job at a time; twins only queue, so a slow or missing forge holds no
+//! goal up. How each job ended is in the audit log.
 
 mod change;
 mod copy;
 mod intake;
 mod worker;
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use cid::Cid;
 use pagi_messages::Verified;
@@ -20,7 +23,7 @@ use pagi_playbook::{Artifact, Merged, to_toml};
 use pagi_store::{Store, StoreError};
 use serde::Deserialize;
 use serde_json::json;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot, watch};
 use uuid::Uuid;
 
 use self::{copy::Copy, worker::Worker};
@@ -30,6 +33,8 @@ use crate::{Hive, HiveError};
 pub(crate) const FORGE: &str = "forge";
 /// Jobs that wait at the most.
 const WAITING: usize = 64;
+/// How long a caller waits for a job; less than a tool may take.
+const ANSWER: Duration = Duration::from_secs(20);
 
 /// `[hive.git]`.
 #[derive(Clone, Debug, Deserialize)]
@@ -78,7 +83,7 @@ pub enum GitError {
     Git {
         /// What was done.
         what: String,
-        /// Its last line.
+        /// Its reason.
         said: String,
     },
     /// The remote has it already, word for word.
@@ -120,12 +125,22 @@ pub enum GitError {
     /// Too many jobs wait.
     #[error("{WAITING} jobs wait for Git already; see `pagi audit` for why they do not end")]
     Busy,
+    /// The job had not ended when its caller stopped waiting.
+    #[error("Git has not finished yet; `pagi audit` will say how it ended")]
+    Unfinished,
+}
+
+/// What went wrong the last time that the repository was read, and written.
+#[derive(Default)]
+struct Problems {
+    reading: Option<String>,
+    writing: Option<String>,
 }
 
 /// One thing to bring to the repository.
 enum Job {
-    /// The playbook, asked for when it had this head.
-    Playbook(Cid),
+    /// The playbook, asked for when it had this head, and who is told how it ended.
+    Playbook(Cid, oneshot::Sender<Result<(), GitError>>),
     Lesson(Box<Lesson>),
 }
 
@@ -166,6 +181,7 @@ impl Lesson {
 #[derive(Clone)]
 pub struct Bridge {
     queue: mpsc::Sender<Job>,
+    problems: watch::Receiver<Problems>,
 }
 
 impl Bridge {
@@ -198,8 +214,26 @@ impl Bridge {
             branch: section.branch.clone(),
             dir: data_dir.join("git"),
         };
-        let worker = Worker { copy, store, hive };
-        Ok(Some((Self { queue }, worker.run(section.clone(), jobs))))
+        let (report, problems) = watch::channel(Problems::default());
+        let worker = Worker {
+            copy,
+            store,
+            hive,
+            report,
+        };
+        let bridge = Self { queue, problems };
+        Ok(Some((bridge, worker.run(section.clone(), jobs))))
+    }
+
+    /// Why the repository was not read or written the last time; none if it was.
+    #[must_use]
+    pub fn problem(&self) -> Option<String> {
+        let problems = self.problems.borrow();
+        problems
+            .reading
+            .as_ref()
+            .or(problems.writing.as_ref())
+            .cloned()
     }
 
     /// Queues the playbook for the main branch; `head` names the job in the audit log. What people changed
@@ -207,9 +241,24 @@ impl Bridge {
     ///
     /// # Errors
     /// [`GitError::Busy`].
-    pub fn playbook(&self, head: Cid) -> Result<(), GitError> {
-        let job = Job::Playbook(head);
+    pub fn queue_playbook(&self, head: Cid) -> Result<(), GitError> {
+        let job = Job::Playbook(head, oneshot::channel().0);
         self.queue.try_send(job).map_err(|_| GitError::Busy)
+    }
+
+    /// As [`Bridge::queue_playbook`], and waits for the job to end.
+    ///
+    /// # Errors
+    /// Why the playbook was not written, or [`GitError::Unfinished`] while the job goes on.
+    pub async fn playbook(&self, head: Cid) -> Result<(), GitError> {
+        let (reply, ended) = oneshot::channel();
+        let job = Job::Playbook(head, reply);
+        self.queue.try_send(job).map_err(|_| GitError::Busy)?;
+        match tokio::time::timeout(ANSWER, ended).await {
+            Ok(Ok(done)) => done,
+            Ok(Err(_)) => Err(HiveError::Closed.into()),
+            Err(_) => Err(GitError::Unfinished),
+        }
     }
 
     /// Queues an artifact for a branch of its own, with the playbook as it would be. Returns the branch.

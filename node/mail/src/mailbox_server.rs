@@ -194,34 +194,13 @@ impl MailboxServer {
 
     async fn act(&self, content: Content, unpacked: &Unpacked, packed: &str, by: &Did) -> Handled {
         let now = now_ms();
-        let failed = |error: StoreError| {
-            tracing::error!(%error, "the mailroom cannot store");
-            Handled::Later("the mailroom cannot store now".to_owned())
-        };
         let mut room = self.room.lock().await;
         let pickup = match content {
             Content::Forward(_) if !self.offers => {
                 return Handled::Refused("this node keeps no mail".to_owned());
             }
-            Content::Forward(Forward {
-                next,
-                packed: letter,
-            }) => {
-                let id = cid_of(letter.as_bytes()).to_string();
-                let change = match room.put(&next, &id, letter.len(), by, now) {
-                    Ok(change) => change,
-                    Err(refusal) if refusal.is_passing() => {
-                        return Handled::Later(refusal.to_string());
-                    }
-                    Err(refusal) => return Handled::Refused(refusal.to_string()),
-                };
-                return match self.commit(&mut room, change, Some(letter)).await {
-                    Ok(()) => match Receipt::give(&self.identity, packed, Fate::Stored) {
-                        Ok(receipt) => Handled::Done(Box::new(receipt)),
-                        Err(error) => Handled::Later(error.to_string()),
-                    },
-                    Err(error) => failed(error),
-                };
+            Content::Forward(forward) => {
+                return self.keep(&mut room, forward, packed, by, now).await;
             }
             Content::Pickup(pickup) => pickup,
             _ => return Handled::Refused("a keeper does letters alone".to_owned()),
@@ -229,65 +208,123 @@ impl MailboxServer {
         let Some(owner) = unpacked.sender().and_then(AnyDid::key) else {
             return Handled::Refused("a keeper must know who asks".to_owned());
         };
-        let answer = match pickup {
-            Pickup::MediateRequest { .. } if !self.offers => Pickup::MediateDeny,
-            Pickup::MediateRequest { lease } => {
-                let lease = serde_json::from_value::<Signed<Lease>>(lease)
-                    .ok()
-                    .and_then(|lease| lease.verify().ok())
-                    .filter(|lease| *lease.author() == owner);
-                let Some(lease) = lease else {
-                    return Handled::Refused("the lease is not signed by its sender".to_owned());
-                };
-                match room.lease(lease, by, now) {
-                    Ok(change) => {
-                        if let Err(error) = self.commit(&mut room, change, None).await {
-                            return failed(error);
-                        }
-                        Pickup::MediateGrant {
-                            routing_did: vec![self.identity.did().to_string()],
-                        }
-                    }
-                    Err(refusal) => {
-                        tracing::debug!(%refusal, %owner, "a box was not leased");
-                        Pickup::MediateDeny
-                    }
-                }
+        let answer = self.answer(&mut room, pickup, &owner, by, now).await;
+        drop(room);
+        match answer {
+            Ok(answer) => self.seal(&answer, unpacked, &owner, now),
+            Err(handled) => handled,
+        }
+    }
+
+    /// Keeps a letter, and gives a receipt for the message `packed` that brought it.
+    async fn keep(
+        &self,
+        room: &mut Mailroom,
+        forward: Forward,
+        packed: &str,
+        by: &Did,
+        now: u64,
+    ) -> Handled {
+        let Forward {
+            next,
+            packed: letter,
+        } = forward;
+        let id = cid_of(letter.as_bytes()).to_string();
+        let change = match room.put(&next, &id, letter.len(), by, now) {
+            Ok(change) => change,
+            Err(refusal) if refusal.is_passing() => {
+                return Handled::Later(refusal.to_string());
             }
-            Pickup::StatusRequest => status(&room, &owner, now),
+            Err(refusal) => return Handled::Refused(refusal.to_string()),
+        };
+        if let Err(error) = self.commit(room, change, Some(letter)).await {
+            return failed(error);
+        }
+        match Receipt::give(&self.identity, packed, Fate::Stored) {
+            Ok(receipt) => Handled::Done(Box::new(receipt)),
+            Err(error) => Handled::Later(error.to_string()),
+        }
+    }
+
+    /// Does what the `owner` of a box asks; an error is what is said in place of an answer.
+    async fn answer(
+        &self,
+        room: &mut Mailroom,
+        pickup: Pickup,
+        owner: &Did,
+        by: &Did,
+        now: u64,
+    ) -> Result<Pickup, Handled> {
+        match pickup {
+            Pickup::MediateRequest { .. } if !self.offers => Ok(Pickup::MediateDeny),
+            Pickup::MediateRequest { lease } => self.lease_box(room, lease, owner, by, now).await,
+            Pickup::StatusRequest => Ok(status(room, owner, now)),
             Pickup::DeliveryRequest { limit } => {
-                let mut letters = Vec::new();
-                for letter in room.waiting(&owner, limit.min(MAX_LETTERS), MAX_DELIVERY, now) {
-                    let name = letter_name(&owner, letter.seq);
-                    match self.store.document(&name) {
-                        Ok(Some(value)) => {
-                            if let Ok(stored) = serde_json::from_value::<Stored>(value) {
-                                letters.push(SealedLetter {
-                                    id: letter.id,
-                                    packed: stored.packed,
-                                });
-                            }
-                        }
-                        Ok(None) => {}
-                        Err(error) => return failed(error),
-                    }
-                }
-                if letters.is_empty() {
-                    status(&room, &owner, now)
-                } else {
-                    Pickup::Delivery(letters)
-                }
+                self.deliver(room, owner, limit, now).map_err(failed)
             }
             Pickup::MessagesReceived { ids } => {
-                let change = room.received(&owner, &ids);
-                if let Err(error) = self.commit(&mut room, change, None).await {
-                    return failed(error);
-                }
-                status(&room, &owner, now)
+                let change = room.received(owner, &ids);
+                self.commit(room, change, None).await.map_err(failed)?;
+                Ok(status(room, owner, now))
             }
-            _ => return Handled::Refused("that is for an owner to hear".to_owned()),
-        };
-        drop(room);
+            _ => Err(Handled::Refused("that is for an owner to hear".to_owned())),
+        }
+    }
+
+    async fn lease_box(
+        &self,
+        room: &mut Mailroom,
+        lease: Value,
+        owner: &Did,
+        by: &Did,
+        now: u64,
+    ) -> Result<Pickup, Handled> {
+        let lease = serde_json::from_value::<Signed<Lease>>(lease)
+            .ok()
+            .and_then(|lease| lease.verify().ok())
+            .filter(|lease| lease.author() == owner)
+            .ok_or_else(|| Handled::Refused("the lease is not signed by its sender".to_owned()))?;
+        match room.lease(lease, by, now) {
+            Ok(change) => {
+                self.commit(room, change, None).await.map_err(failed)?;
+                Ok(Pickup::MediateGrant {
+                    routing_did: vec![self.identity.did().to_string()],
+                })
+            }
+            Err(refusal) => {
+                tracing::debug!(%refusal, %owner, "a box was not leased");
+                Ok(Pickup::MediateDeny)
+            }
+        }
+    }
+
+    /// Letters that wait for `owner`, or the status of the box where there are none.
+    fn deliver(
+        &self,
+        room: &Mailroom,
+        owner: &Did,
+        limit: usize,
+        now: u64,
+    ) -> Result<Pickup, StoreError> {
+        let mut letters = Vec::new();
+        for letter in room.waiting(owner, limit.min(MAX_LETTERS), MAX_DELIVERY, now) {
+            if let Some(value) = self.store.document(&letter_name(owner, letter.seq))?
+                && let Ok(stored) = serde_json::from_value::<Stored>(value)
+            {
+                letters.push(SealedLetter {
+                    id: letter.id,
+                    packed: stored.packed,
+                });
+            }
+        }
+        if letters.is_empty() {
+            return Ok(status(room, owner, now));
+        }
+        Ok(Pickup::Delivery(letters))
+    }
+
+    /// Packs the `answer` to the message `unpacked` for `owner`.
+    fn seal(&self, answer: &Pickup, unpacked: &Unpacked, owner: &Did, now: u64) -> Handled {
         let headers = Headers::reply(
             Uuid::new_v4().to_string(),
             &unpacked.message,
@@ -296,7 +333,7 @@ impl MailboxServer {
         );
         let packed = answer
             .message(headers)
-            .and_then(|message| pack(&message, Packing::Authcrypt, Some(&self.identity), &owner));
+            .and_then(|message| pack(&message, Packing::Authcrypt, Some(&self.identity), owner));
         match packed {
             Ok(packed) => Handled::Answer(packed),
             Err(error) => Handled::Refused(error.to_string()),
@@ -348,6 +385,11 @@ impl MailboxServer {
             tokio::time::sleep(SWEEP_PERIOD).await;
         }
     }
+}
+
+fn failed(error: StoreError) -> Handled {
+    tracing::error!(%error, "the mailroom cannot store");
+    Handled::Later("the mailroom cannot store now".to_owned())
 }
 
 fn status(room: &Mailroom, owner: &Did, now_ms: u64) -> Pickup {

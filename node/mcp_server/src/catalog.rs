@@ -126,11 +126,12 @@ impl NodeCatalog {
     async fn twin(&self, call: &Call) -> Result<Twin, ApiError> {
         let wanted = &call.arguments["twin"];
         let twins = self.0.twins().await?.into_iter();
-        twins.filter(|twin| match wanted {
-Value::Null => true,
-_ => *wanted == twin.twin_id || *wanted == twin.state["name"],
-}).min_by_key(|twin| (!twin.is_active(), twin.created_at.clone()))
-.ok_or_else(|| ApiError::invalid("there is no such twin here: `pagi twin list` shows them, `pagi twin create` makes one"))
+        let named = twins.filter(|twin| {
+            wanted.is_null() || *wanted == twin.twin_id || *wanted == twin.state["name"]
+        });
+        let none =
+            "there is no such twin here: `pagi twin list` shows them, `pagi twin create` makes one";
+        Twin::default_of(named).ok_or_else(|| ApiError::invalid(none))
     }
 
     async fn ask_twin(&self, call: &Call) -> Result<CallToolResult, ApiError> {

@@ -365,14 +365,18 @@ impl Storage for Pinning {
         listen.parse().ok().filter(|_| state.service.has_friends())
     }
 
-    async fn add_friend(&self, friend: NewFriend, listen: SocketAddr) -> Result<String, ApiError> {
+    async fn add_friend(
+        &self,
+        friend: NewFriend,
+        listen: SocketAddr,
+    ) -> Result<Option<String>, ApiError> {
         check_name(&friend.name)?;
         let token = format!("pin_{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple());
         let mut state = self.state.lock().await;
-        state.service.set_friend(&friend.name, &token, friend.quota);
+        let is_new = state.service.set_friend(&friend.name, &token, friend.quota);
         state.settings.listen = Some(listen.to_string());
         self.save(&mut state, true).await?;
-        Ok(token)
+        Ok(is_new.then_some(token))
     }
 
     async fn remove_friend(&self, name: &str) -> Result<(), ApiError> {

@@ -164,12 +164,17 @@ impl Service {
         self.friends.iter().map(view).collect()
     }
 
-    /// Adds a friend, or gives one a new token and quota.
-    pub(crate) fn set_friend(&mut self, name: &str, token: &str, quota: u64) {
+    /// Sets a friend's quota. Whether the friend is new, and so got `token`.
+    pub(crate) fn set_friend(&mut self, name: &str, token: &str, quota: u64) -> bool {
+        let is_new = !self.friends.contains_key(name);
         let friend = self.friends.entry(name.to_owned()).or_default();
-        (friend.token, friend.quota) = (hash(token), quota);
+        if is_new {
+            friend.token = hash(token);
+        }
+        friend.quota = quota;
         let document = Some(json!(friend));
         self.changes.push((format!("{FRIENDS}{name}"), document));
+        is_new
     }
 
     /// Whether there was such a friend.

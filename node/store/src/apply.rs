@@ -9,7 +9,7 @@ use crate::{
     documents,
     error::StoreError,
     events, messages,
-    model::StoreLimits,
+    model::{MemoryEntry, StoreLimits},
     swarms,
     tables::{ARTIFACT_BLOCKS, ARTIFACTS, AUDIT, BySeq, EVENTS, GRANTS, MEMORY, TOOLS, Table},
 };
@@ -43,11 +43,7 @@ fn apply_op(
             txn.open_table(table.definition())?.remove(key.as_str())?;
         }
         PreparedOp::RemoveTool(name) => {
-            if txn
-                .open_table(TOOLS.definition())?
-                .remove(name.as_str())?
-                .is_some()
-            {
+            if remove_tool(txn, name)? {
                 outcome.removed_tools.push(name.clone());
             }
         }
@@ -94,23 +90,10 @@ fn apply_op(
         } => messages::settle(txn, twin_id, id, *fate, reason.as_deref())?,
         PreparedOp::DocumentGone(name) => documents::remove(txn, name)?,
         PreparedOp::Memory { entry, bytes } if entry.is_forgotten() => {
-            let (mut table, key) = (
-                txn.open_table(MEMORY.definition())?,
-                (entry.twin_id.as_str(), entry.seq),
-            );
-            if table.remove(key)?.is_some() {
-                table.insert(key, bytes.as_slice())?;
-            }
+            overwrite_memory(txn, entry, bytes)?;
         }
         PreparedOp::Memory { entry, bytes } => {
-            let twin_id = entry.twin_id.as_str();
-            let mut table = txn.open_table(MEMORY.definition())?;
-            let last = last_of_twin(&table, twin_id)?;
-            let seq = next(last).ok_or_else(|| MEMORY.corrupt(twin_id, "no numbers are left"))?;
-            table.insert((twin_id, seq), bytes.as_slice())?;
-            let mut entry = entry.clone();
-            entry.seq = seq;
-            outcome.memories.push(entry);
+            outcome.memories.push(append_memory(txn, entry, bytes)?);
         }
         PreparedOp::Event { event, bytes } => {
             let seq = append(txn, EVENTS, bytes)?;
@@ -132,23 +115,70 @@ fn apply_op(
             status,
             required,
         } => {
-            let mut table = txn.open_table(ARTIFACTS.definition())?;
-            let stored = match table.get(cid.as_str())? {
-                Some(bytes) => Some(ARTIFACTS.read_json::<StoredArtifact>(cid, bytes.value())?),
-                None => None,
-            };
-            match stored {
-                Some(mut artifact) => {
-                    artifact.status = status.clone();
-                    let bytes = ARTIFACTS.json(&artifact)?;
-                    table.insert(cid.as_str(), bytes.as_slice())?;
+            let found = update_artifact(txn, cid, |artifact| artifact.status = status.clone())?;
+            if !found {
+                if *required {
+                    return Err(ARTIFACTS.not_found(cid));
                 }
-                None if *required => return Err(ARTIFACTS.not_found(cid)),
-                None => outcome.unknown_artifacts.push(cid.clone()),
+                outcome.unknown_artifacts.push(cid.clone());
             }
         }
     }
     Ok(())
+}
+
+/// Takes a tool out, and says whether it was there.
+fn remove_tool(txn: &WriteTransaction, name: &str) -> Result<bool, StoreError> {
+    let mut table = txn.open_table(TOOLS.definition())?;
+    let found = table.remove(name)?.is_some();
+    Ok(found)
+}
+
+/// Replaces the record of a memory entry, if it is still there.
+fn overwrite_memory(
+    txn: &WriteTransaction,
+    entry: &MemoryEntry,
+    bytes: &[u8],
+) -> Result<(), StoreError> {
+    let mut table = txn.open_table(MEMORY.definition())?;
+    let key = (entry.twin_id.as_str(), entry.seq);
+    if table.remove(key)?.is_some() {
+        table.insert(key, bytes)?;
+    }
+    Ok(())
+}
+
+/// Appends to a twin's memory; returns the entry with its sequence number.
+fn append_memory(
+    txn: &WriteTransaction,
+    entry: &MemoryEntry,
+    bytes: &[u8],
+) -> Result<MemoryEntry, StoreError> {
+    let twin_id = entry.twin_id.as_str();
+    let mut table = txn.open_table(MEMORY.definition())?;
+    let last = last_of_twin(&table, twin_id)?;
+    let seq = next(last).ok_or_else(|| MEMORY.corrupt(twin_id, "no numbers are left"))?;
+    table.insert((twin_id, seq), bytes)?;
+    let mut entry = entry.clone();
+    entry.seq = seq;
+    Ok(entry)
+}
+
+/// Changes what is known of an artifact, and says whether it is there.
+fn update_artifact(
+    txn: &WriteTransaction,
+    cid: &str,
+    change: impl FnOnce(&mut StoredArtifact),
+) -> Result<bool, StoreError> {
+    let mut table = txn.open_table(ARTIFACTS.definition())?;
+    let mut artifact = match table.get(cid)? {
+        Some(bytes) => ARTIFACTS.read_json::<StoredArtifact>(cid, bytes.value())?,
+        None => return Ok(false),
+    };
+    change(&mut artifact);
+    let bytes = ARTIFACTS.json(&artifact)?;
+    table.insert(cid, bytes.as_slice())?;
+    Ok(true)
 }
 
 /// Appends to a log under the next sequence number. The newest record is never trimmed, so the next

@@ -31,6 +31,7 @@
 //! | `nat.rs` | the behaviour's part in getting through routers: relays, hole punching, dial-back |
 //! | `dialer.rs`, `trim.rs`, `relays.rs` | whom to dial when; which connections to give up; whom to ask to relay (all pure) |
 //! | `pace.rs`, `limiter.rs`, `admission.rs` | how fast to publish; how much a peer may send; who may connect, and who is kept away (all pure) |
+//! | `misbehaviour.rs`, `request_slots.rs` | how often a peer misbehaved; how many of its requests are answered at once |
 //! | `watched.rs` | what a peer sends, counted before gossipsub works on it |
 //! | `announcer.rs` | what a DHT is still to be told that this node has (pure) |
 //! | `names.rs`, `whereabouts.rs` | host names in addresses; where a DID is to be found |
@@ -59,6 +60,7 @@ mod inbound;
 mod limiter;
 mod members;
 mod memory;
+mod misbehaviour;
 mod names;
 mod nat;
 mod pace;
@@ -68,6 +70,7 @@ mod public;
 mod quota;
 mod reach;
 mod relays;
+mod request_slots;
 mod scoring;
 mod seen;
 mod shares;
@@ -94,9 +97,11 @@ pub use content::{
 pub use error::SwarmError;
 pub use handle::{Published, Swarm};
 pub use inbound::{GossipMessage, Inbound, InboundRequest, PeerEvent, Reply, Verdict};
+pub use misbehaviour::Strikes;
 pub use names::Resolver;
 pub use peers::PeerInfo;
 pub use reach::{Reach, ReachInfo, Reachability, RelayLimits};
+pub use request_slots::Places;
 pub use start::{LOG_FILTER, start, start_with};
 pub use stats::{PRESENT, SwarmStats};
 pub use whereabouts::Whereabouts;

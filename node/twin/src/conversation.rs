@@ -3,14 +3,15 @@
 use std::time::Instant;
 
 use jiff::ZonedDateTime;
-use pagi_playbook::Playbook;
+use pagi_playbook::{CaseStep, Playbook};
+use pagi_policy::EthicsGate;
 use serde_json::{Value, json};
 
 use crate::{
     attachments,
     context::Told,
     executive::{Outcome, Stop},
-    inference::{ChatModel, ModelError, Turn, UNREACHED},
+    inference::{ChatModel, ModelError, Turn, UNREACHED, WantedCall},
     mind::Mind,
     planner::{
         ToolInfo,
@@ -36,6 +37,53 @@ const INFORMATION: &str = "For your information, this is what was said before, w
 /// Stands where a text was shortened.
 const SHORTENED: &str = "… (the rest is left out)";
 
+/// What is kept from one turn of a model to the next.
+struct Conversation<'a> {
+    /// The tools that the planner has too: only their calls can be learned.
+    tools: &'a [ToolInfo],
+    /// Those, and the tools that are for models alone.
+    all: &'a [ToolInfo],
+    /// All of them, in the order in which they are offered.
+    ranked: Vec<&'a ToolInfo>,
+    by_meaning: bool,
+    slots: Slots,
+    /// Bytes of results that the messages may hold.
+    room: usize,
+    messages: Vec<Value>,
+    results: Results,
+    calls: Vec<Call>,
+    templates: Vec<Option<CaseStep>>,
+}
+
+impl Conversation<'_> {
+    /// The outcome where `turn` is the model's last.
+    fn conclude(self, model: &ChatModel, turn: Turn) -> Outcome {
+        let calls = self.calls.iter().enumerate();
+        let contributed = calls
+            .filter(|(_, call)| call.result.is_ok())
+            .map(|(at, _)| at)
+            .collect();
+        let (reached, output) = concluded(model.name(), turn, &self.calls);
+        self.outcome(
+            model,
+            Judged {
+                reached,
+                output,
+                contributed,
+            },
+        )
+    }
+
+    fn outcome(self, model: &ChatModel, judged: Judged) -> Outcome {
+        Outcome {
+            engine: model.name().to_owned(),
+            calls: self.calls,
+            templates: self.templates,
+            ..Outcome::planned(judged)
+        }
+    }
+}
+
 impl Mind {
     /// Lets a model think and act.
     pub(crate) async fn run_model(
@@ -51,119 +99,153 @@ impl Mind {
         if trace.guest.is_none() {
             all.extend(self.inner.tools.for_models(&trace.twin.twin_id));
         }
-        let mut ranked = self.ranked(&trace.goal, &all).await;
-        let by_meaning = self.models().name(pagi_model::Use::Meaning).is_some();
-        let slots = Slots::parse(&trace.goal);
+        let ranked = self.ranked(&trace.goal, &all).await;
         let settings = Playbook::from_document(playbook.state.settings()).unwrap_or_default();
-        let room = SHOWN_PER_TOKEN * settings.context_engineering.max_context_tokens;
         let system = system_message(trace, context);
-        let mut messages = opening(
-            &system,
-            &context.data,
-            attachments::message(&trace.goal, &trace.attachments),
-        );
-        let mut results = Results::default();
-        let (mut calls, mut templates) = (Vec::new(), Vec::new());
+        let goal = attachments::message(&trace.goal, &trace.attachments);
+        let mut conversation = Conversation {
+            tools,
+            all: &all,
+            ranked,
+            by_meaning: self.models().name(pagi_model::Use::Meaning).is_some(),
+            slots: Slots::parse(&trace.goal),
+            room: SHOWN_PER_TOKEN * settings.context_engineering.max_context_tokens,
+            messages: opening(&system, &context.data, goal),
+            results: Results::default(),
+            calls: Vec::new(),
+            templates: Vec::new(),
+        };
         for _ in 0..model.max_turns.max(1) {
             // An order to stop holds for what is under way as well.
             self.going(&trace.twin)?;
-            let start = Instant::now();
-            trace.model_asked(model.name()).await?;
-            let sink = trace.progress.clone();
-            let mut held = Held::new(&gate, sink.as_ref());
-            results.fit(&mut messages, room);
-            trace.read_outside_text = !trace.attachments.is_empty()
-                || calls.iter().any(|call: &Call| {
-                    self.inner
-                        .tools
-                        .facts(&call.tool, &Value::Null)
-                        .is_none_or(|facts| facts.returns_outside_text)
-                });
-            let mut offered = shortlist(&ranked, by_meaning);
-            offered.extend(results.tool());
-            let tokens = prompt_tokens(&messages, &offered);
-            trace.afford(0, tokens).map_err(Stop::Cut)?;
-            let turn = model
-                .turn(&messages, &offered, &mut |text| held.push(text))
-                .await;
-            let turn = match turn {
-                Ok(turn) => turn,
-                Err(error) => {
-                    trace.model_failed(model.name(), &error, start).await?;
-                    return Err(Stop::Model(error, calls));
-                }
-            };
-            trace
-                .model_answered(model.name(), &turn, tokens, start)
+            let turn = self
+                .next_turn(trace, &gate, model, &mut conversation)
                 .await?;
-            if let Some(refusal) = held.finish() {
-                return Err(Stop::Refused(Box::new(refusal)));
-            }
             // Of calls that were cut off, none is known to be as it was meant.
             if turn.calls.is_empty() || turn.broken.is_some() {
-                let contributed = (0..calls.len())
-                    .filter(|at| {
-                        calls
-                            .get(*at)
-                            .is_some_and(|call: &Call| call.result.is_ok())
-                    })
-                    .collect();
-                let (reached, output) = concluded(model.name(), turn, &calls);
-                let judged = Judged {
-                    reached,
-                    output,
-                    contributed,
-                };
-                let mut outcome = model_outcome(model, calls, templates, judged);
+                let mut outcome = conversation.conclude(model, turn);
                 // What a file had a part in is no way for others.
                 outcome.whole = trace.attachments.is_empty();
                 return Ok(outcome);
             }
-            messages.push(turn.message());
+            conversation.messages.push(turn.message());
             for wanted in turn.calls {
-                if wanted.name == SEARCH {
-                    let found = self
-                        .search_tools(&wanted.arguments, &all, &mut ranked)
-                        .await;
-                    results.add(&mut messages, &wanted.id, found);
-                    continue;
-                }
-                if wanted.name == READ_MORE && results.tool().is_some() {
-                    let arguments = parsed(&wanted.arguments).unwrap_or_default();
-                    results.read_more(&mut messages, &wanted.id, &arguments);
-                    continue;
-                }
-                let (result, template) = match parsed(&wanted.arguments) {
-                    Ok(parameters) => {
-                        let info = tools.iter().find(|tool| tool.name == wanted.name);
-                        let template = info.and_then(|tool| abstracted(tool, &parameters, &slots));
-                        (
-                            self.call_tool(trace, playbook, &wanted.name, parameters)
-                                .await?,
-                            template,
-                        )
-                    }
-                    Err(failure) => (Err(failure), None),
-                };
-                // It may have been offered without its parameters.
-                if result.is_err() {
-                    ranked.sort_by_key(|tool| tool.name != wanted.name);
-                }
-                let shown = match &result {
-                    Ok(value) => value.to_string(),
-                    Err(failure) => json!({"error": failure.message}).to_string(),
-                };
-                results.add(&mut messages, &wanted.id, shown);
-                calls.push(Call {
-                    tool: wanted.name,
-                    result,
-                    answers: true,
-                });
-                templates.push(template);
+                self.answer_call(trace, playbook, wanted, &mut conversation)
+                    .await?;
             }
         }
-        let judged = out_of_turns(model, &calls);
-        Ok(model_outcome(model, calls, templates, judged))
+        let judged = out_of_turns(model, &conversation.calls);
+        Ok(conversation.outcome(model, judged))
+    }
+
+    /// Asks the model once; what it writes passes the `gate` before anybody sees it.
+    async fn next_turn(
+        &self,
+        trace: &mut Trace,
+        gate: &EthicsGate,
+        model: &ChatModel,
+        conversation: &mut Conversation<'_>,
+    ) -> Result<Turn, Stop> {
+        let start = Instant::now();
+        trace.model_asked(model.name()).await?;
+        let sink = trace.progress.clone();
+        let mut held = Held::new(gate, sink.as_ref());
+        conversation
+            .results
+            .fit(&mut conversation.messages, conversation.room);
+        trace.read_outside_text =
+            !trace.attachments.is_empty() || self.any_returns_outside_text(&conversation.calls);
+        let mut offered = shortlist(&conversation.ranked, conversation.by_meaning);
+        offered.extend(conversation.results.tool());
+        let tokens = prompt_tokens(&conversation.messages, &offered);
+        trace.afford(0, tokens).map_err(Stop::Cut)?;
+        let turn = model
+            .turn(&conversation.messages, &offered, &mut |text| {
+                held.push(text)
+            })
+            .await;
+        let turn = match turn {
+            Ok(turn) => turn,
+            Err(error) => {
+                trace.model_failed(model.name(), &error, start).await?;
+                let calls = std::mem::take(&mut conversation.calls);
+                return Err(Stop::Model(error, calls));
+            }
+        };
+        trace
+            .model_answered(model.name(), &turn, tokens, start)
+            .await?;
+        if let Some(refusal) = held.finish() {
+            return Err(Stop::Refused(Box::new(refusal)));
+        }
+        Ok(turn)
+    }
+
+    fn any_returns_outside_text(&self, calls: &[Call]) -> bool {
+        calls.iter().any(|call| {
+            let facts = self.inner.tools.facts(&call.tool, &Value::Null);
+            facts.is_none_or(|facts| facts.returns_outside_text)
+        })
+    }
+
+    /// Does what a model asks for, and adds the result to the conversation.
+    async fn answer_call(
+        &self,
+        trace: &mut Trace,
+        playbook: &Adopted,
+        wanted: WantedCall,
+        conversation: &mut Conversation<'_>,
+    ) -> Result<(), Stop> {
+        let (messages, results) = (&mut conversation.messages, &mut conversation.results);
+        if wanted.name == SEARCH {
+            let found = self
+                .search_tools(
+                    &wanted.arguments,
+                    conversation.all,
+                    &mut conversation.ranked,
+                )
+                .await;
+            results.add(messages, &wanted.id, found);
+            return Ok(());
+        }
+        if wanted.name == READ_MORE && results.tool().is_some() {
+            let arguments = parsed(&wanted.arguments).unwrap_or_default();
+            results.read_more(messages, &wanted.id, &arguments);
+            return Ok(());
+        }
+        let (result, template) = match parsed(&wanted.arguments) {
+            Ok(parameters) => {
+                let info = conversation
+                    .tools
+                    .iter()
+                    .find(|tool| tool.name == wanted.name);
+                let template =
+                    info.and_then(|tool| abstracted(tool, &parameters, &conversation.slots));
+                let result = self
+                    .call_tool(trace, playbook, &wanted.name, parameters)
+                    .await?;
+                (result, template)
+            }
+            Err(failure) => (Err(failure), None),
+        };
+        // It may have been offered without its parameters.
+        if result.is_err() {
+            conversation
+                .ranked
+                .sort_by_key(|tool| tool.name != wanted.name);
+        }
+        let shown = match &result {
+            Ok(value) => value.to_string(),
+            Err(failure) => json!({"error": failure.message}).to_string(),
+        };
+        results.add(messages, &wanted.id, shown);
+        conversation.calls.push(Call {
+            tool: wanted.name,
+            result,
+            answers: true,
+        });
+        conversation.templates.push(template);
+        Ok(())
     }
 
     /// Answers a model's search, and moves what it finds to the front of `ranked`, so that the next turn offers it.
@@ -317,11 +399,7 @@ pub(crate) fn unanswered(engine: &str, error: &ModelError, calls: &[Call]) -> Ou
             done(calls)
         )
     };
-    let mut outcome = Outcome::planned(Judged {
-        reached: false,
-        output,
-        contributed: Vec::new(),
-    });
+    let mut outcome = Outcome::in_words(false, output);
     engine.clone_into(&mut outcome.engine);
     outcome
 }
@@ -333,24 +411,6 @@ fn done(calls: &[Call]) -> String {
         Err(failure) => format!("\n- {} failed: {failure}", call.tool),
     });
     told.collect()
-}
-
-fn model_outcome(
-    model: &ChatModel,
-    calls: Vec<Call>,
-    templates: Vec<Option<pagi_playbook::CaseStep>>,
-    judged: Judged,
-) -> Outcome {
-    let engine = model.name().to_owned();
-    Outcome {
-        engine,
-        fallback: None,
-        case: None,
-        calls,
-        templates,
-        judged,
-        whole: true,
-    }
 }
 
 /// `text` in at most `most` bytes, or in as many as it takes to say that it was shortened.

@@ -8,7 +8,7 @@
 use std::{collections::BTreeSet, time::Instant};
 
 use pagi_api::{
-    goal::{GoalRequest, GoalStatus, Interaction, ProgressSink, StepKind, StepStatus},
+    goal::{GoalRequest, GoalStatus, Interaction, Plan, ProgressSink, StepKind, StepStatus},
     now_ms,
 };
 use pagi_messages::{Did, Verified};
@@ -65,6 +65,15 @@ impl Outcome {
             judged,
             whole: true,
         }
+    }
+
+    /// An outcome in words alone, with no call behind it.
+    pub(crate) fn in_words(reached: bool, output: String) -> Self {
+        Self::planned(Judged {
+            reached,
+            output,
+            contributed: Vec::new(),
+        })
     }
 }
 
@@ -266,20 +275,14 @@ impl Mind {
         {
             return self.run_part(trace, playbook, tools, &only.goal).await;
         }
-        let mut all = Outcome::planned(Judged {
-            reached: true,
-            output: String::new(),
-            contributed: Vec::new(),
-        });
+        let mut all = Outcome::in_words(true, String::new());
         all.whole = false;
         let mut answers = Vec::new();
         for Part { goal, undone } in parts {
             let done = match undone {
-                Some(why) => Outcome::planned(Judged {
-                    reached: false,
-                    output: format!("Not done: \u{201c}{goal}\u{201d} ({why})."),
-                    contributed: Vec::new(),
-                }),
+                Some(why) => {
+                    Outcome::in_words(false, format!("Not done: \u{201c}{goal}\u{201d} ({why})."))
+                }
                 None => self.run_part(trace, playbook, tools, &goal).await?,
             };
             all.judged.reached &= done.judged.reached;
@@ -345,15 +348,8 @@ impl Mind {
         {
             return self.talk(trace, playbook, &model, goal).await;
         }
-        let missing = drafted.plan.missing.len();
-        for step in &mut drafted.plan.steps {
-            if let Some(unknown) = self.address(&trace.twin.twin_id, step).await? {
-                drafted.plan.missing.push(unknown);
-            }
-        }
-        if drafted.plan.missing.len() > missing {
-            drafted.plan.steps.clear();
-        }
+        self.address_steps(&trace.twin.twin_id, &mut drafted.plan)
+            .await?;
         trace.planned(&drafted.plan, start).await?;
         if drafted.by == By::MeaningHeld
             && let Some(step) = drafted.plan.steps.first()
@@ -363,19 +359,8 @@ impl Mind {
             }
             drafted.by = By::Meaning;
         }
-        if drafted.plan.steps.is_empty() && parts::is_not_to_be_kept(goal) {
-            return Ok(Outcome::planned(Judged {
-                reached: true,
-                output: "Nothing of this was kept, as you ask.".to_owned(),
-                contributed: Vec::new(),
-            }));
-        }
         if drafted.plan.steps.is_empty() {
-            return Ok(Outcome::planned(Judged {
-                reached: false,
-                output: format!("I cannot do this: {}.", drafted.plan.missing.join("; ")),
-                contributed: Vec::new(),
-            }));
+            return Ok(nothing_to_do(goal, &drafted.plan));
         }
         let mut outcome = self.run_plan(trace, playbook, tools, goal, drafted).await?;
         // What nobody noted may be known to everybody; but a model would make up what is the user's own.
@@ -390,40 +375,66 @@ impl Mind {
         {
             return self.talk(trace, playbook, &model, goal).await;
         }
-        // A followed case that failed is not the last word: look around as if nothing were known.
         if !outcome.judged.reached && outcome.case.is_some() {
-            let start = Instant::now();
-            let drafted = planner::plan(
-                goal,
-                &Knowledge {
-                    cases: &[],
-                    ..knowledge
-                },
-            );
-            if !drafted.plan.steps.is_empty() {
-                trace.planned(&drafted.plan, start).await?;
-                let again = self.run_plan(trace, playbook, tools, goal, drafted).await?;
-                let used = |calls: &[Call]| -> BTreeSet<String> {
-                    let calls = calls.iter().filter(|call| call.tool != planner::RECALL);
-                    calls.map(|call| call.tool.clone()).collect()
-                };
-                // What would have been done without the lesson as well is not its fault.
-                outcome.whole = used(&again.calls) != used(&outcome.calls);
-                if again.judged.reached {
-                    let failed = outcome.case.take();
-                    outcome = Outcome {
-                        case: None,
-                        ..again
-                    };
-                    trace.failed_case = failed;
-                }
-            }
+            outcome = self
+                .retry_without_cases(trace, playbook, goal, &knowledge, outcome)
+                .await?;
         }
         if let Some(hint) = hint.filter(|_| !outcome.judged.reached) {
             let output = outcome.judged.output.trim_end();
             outcome.judged.output = format!("{output}\n({hint}.)");
         }
         Ok(outcome)
+    }
+
+    /// Fills in whom the steps are for; where somebody is unknown, no step is left.
+    async fn address_steps(&self, twin_id: &str, plan: &mut Plan) -> Result<(), TwinError> {
+        let missing = plan.missing.len();
+        for step in &mut plan.steps {
+            if let Some(unknown) = self.address(twin_id, step).await? {
+                plan.missing.push(unknown);
+            }
+        }
+        if plan.missing.len() > missing {
+            plan.steps.clear();
+        }
+        Ok(())
+    }
+
+    /// A followed case that failed is not the last word: looks around as if nothing were known.
+    async fn retry_without_cases(
+        &self,
+        trace: &mut Trace,
+        playbook: &Adopted,
+        goal: &str,
+        knowledge: &Knowledge<'_>,
+        mut failed: Outcome,
+    ) -> Result<Outcome, Stop> {
+        let (start, tools) = (Instant::now(), knowledge.tools);
+        let unlearned = Knowledge {
+            cases: &[],
+            ..*knowledge
+        };
+        let drafted = planner::plan(goal, &unlearned);
+        if drafted.plan.steps.is_empty() {
+            return Ok(failed);
+        }
+        trace.planned(&drafted.plan, start).await?;
+        let again = self.run_plan(trace, playbook, tools, goal, drafted).await?;
+        let used = |calls: &[Call]| -> BTreeSet<String> {
+            let calls = calls.iter().filter(|call| call.tool != planner::RECALL);
+            calls.map(|call| call.tool.clone()).collect()
+        };
+        if again.judged.reached {
+            trace.failed_case = failed.case;
+            return Ok(Outcome {
+                case: None,
+                ..again
+            });
+        }
+        // What would have been done without the lesson as well is not its fault.
+        failed.whole = used(&again.calls) != used(&failed.calls);
+        Ok(failed)
     }
 
     async fn run_plan(
@@ -551,6 +562,15 @@ impl Mind {
             }
         }
     }
+}
+
+/// The outcome of a plan without steps.
+fn nothing_to_do(goal: &str, plan: &Plan) -> Outcome {
+    if parts::is_not_to_be_kept(goal) {
+        return Outcome::in_words(true, "Nothing of this was kept, as you ask.".to_owned());
+    }
+    let missing = plan.missing.join("; ");
+    Outcome::in_words(false, format!("I cannot do this: {missing}."))
 }
 
 /// Milliseconds since `start`, for the steps of a trace.

@@ -24,12 +24,14 @@ fn tool(name: &str, description: &str, properties: Value, required: &[&str]) -> 
         let (request, parameters) = line.strip_prefix(name)?.trim_start().split_once('\t')?;
         Some((request.to_owned(), serde_json::from_str(parameters).ok()?))
     };
+    let read_only = name.starts_with("list_");
     Tool {
         name: name.to_owned(),
         description: description.to_owned(),
         parameters: json!({"type": "object", "properties": properties, "required": required,
             "additionalProperties": false}),
-        read_only: name.starts_with("list_"),
+        read_only,
+        publishes: !read_only,
         examples: REQUESTS.lines().filter_map(example).collect(),
     }
 }

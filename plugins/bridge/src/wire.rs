@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// Changes whenever one side could no longer read the other.
-pub const VERSION: u32 = 1;
+pub const VERSION: u32 = 2;
 /// Longest line, bytes.
 pub const MAX_LINE_BYTES: usize = 4 << 20;
 
@@ -87,6 +87,8 @@ pub struct Tool {
     pub parameters: Value,
     /// It changes nothing, so a goal may use it without approval.
     pub read_only: bool,
+    /// It says something in public, so the user approves each call, in every mode.
+    pub publishes: bool,
     /// What people say when they want it, with the parameters that this means. A node without a model server
     /// chooses tools by these.
     pub examples: Vec<(String, Value)>,

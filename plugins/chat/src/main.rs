@@ -68,6 +68,7 @@ impl Bridge for Chat {
                 .into(),
             parameters: json!({"type": "object", "properties": {}}),
             read_only: true,
+            publishes: false,
             examples: examples.map(|words| (words.into(), json!({}))).into(),
         }]
     }

@@ -30,6 +30,8 @@ const MAX_PAGES: usize = 20;
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 const LONGEST_LIMIT: Duration = Duration::from_secs(600);
 
+const CHECK_ADDRESS: &str = "check that `homeserver` is the address that Matrix clients connect to";
+
 /// Why the homeserver gave no usable answer.
 #[derive(Debug, thiserror::Error)]
 pub enum MatrixError {
@@ -37,7 +39,7 @@ pub enum MatrixError {
     #[error(transparent)]
     Web(#[from] WebError),
     /// It answered with an error ("Standard error response").
-    #[error("the homeserver answers {status} {code}: {text}")]
+    #[error("{}", answered(*.status, .code, .text))]
     Refused {
         /// The HTTP status.
         status: u16,
@@ -51,6 +53,13 @@ pub enum MatrixError {
     /// The answer is not what the API says.
     #[error("the homeserver's answer is not Matrix: {0}")]
     Unreadable(#[from] serde_json::Error),
+}
+
+fn answered(status: u16, code: &str, text: &str) -> String {
+    match code {
+        "" => format!("the server answers HTTP {status}, and not as a Matrix homeserver does"),
+        _ => format!("the homeserver answers {status} {code}: {text}"),
+    }
 }
 
 impl MatrixError {
@@ -88,10 +97,11 @@ impl From<MatrixError> for Fault {
                 "install the bridge again with a valid token, or user and password",
             ),
             _ if error.is(429) => (FaultKind::Unreachable, "try again in a few minutes"),
-            _ => (
-                FaultKind::Unreachable,
-                "check that `homeserver` is the address that Matrix clients connect to",
-            ),
+            MatrixError::Refused {
+                status: 429 | 500..,
+                ..
+            } => (FaultKind::Unreachable, CHECK_ADDRESS),
+            _ => (FaultKind::Invalid, CHECK_ADDRESS),
         };
         Self::new(kind, error, next)
     }
@@ -385,6 +395,18 @@ fn refusal(status: u16, retry_after_s: Option<u64>, body: &[u8]) -> MatrixError 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_server_that_is_not_matrix_is_a_wrong_setting_and_no_outage() {
+        let kind = |status, body: &[u8]| Fault::from(refusal(status, None, body)).kind;
+        assert_eq!(kind(401, b"{}"), FaultKind::Invalid);
+        assert_eq!(kind(404, b"<html>"), FaultKind::Invalid);
+        assert_eq!(kind(502, b"<html>"), FaultKind::Unreachable);
+        assert_eq!(
+            kind(401, br#"{"errcode":"M_UNKNOWN_TOKEN"}"#),
+            FaultKind::Denied
+        );
+    }
 
     #[test]
     fn limits_and_outages_are_waited_out_and_refusals_are_not() {

@@ -25,6 +25,8 @@ const TASK_TIMEOUT: Duration = Duration::from_secs(600);
 const MAX_NAME_CHARS: usize = 32;
 /// Files of one answer that are stored.
 const MAX_FILES: usize = 16;
+const GIVE_TOKEN: &str =
+    "add it with a token from its owner: --token TOKEN, or --token @FILE for one in a file";
 
 /// The agents that the user added.
 pub struct Agents {
@@ -64,18 +66,24 @@ fn view(name: &str, agent: &RemoteAgent) -> AddedAgent {
         url: agent.url.clone(),
         description: agent.description.clone(),
         skills: agent.skills.iter().map(|(name, _)| name.clone()).collect(),
+        examples: agent.examples.clone(),
         signed_by: agent.signed_by.clone(),
     }
 }
 
 fn tool_error(url: &str, error: ClientError) -> ToolError {
+    let unusable = ToolError::failed(format!("the agent at {url} cannot be used: {error}"));
     match error {
+        ClientError::TokenMissing(_) | ClientError::TokenRefused(_) => ToolError::Advised {
+            error: Box::new(unusable),
+            next: GIVE_TOKEN.to_owned(),
+        },
         ClientError::Web(WebError::Denied(reason)) => ToolError::Denied { reason },
         ClientError::Web(_) | ClientError::Busy(_) => ToolError::Unreachable {
             url: url.to_owned(),
             reason: error.to_string(),
         },
-        other => ToolError::failed(format!("the agent at {url} cannot be used: {other}")),
+        _ => unusable,
     }
 }
 
@@ -132,8 +140,15 @@ impl OtherAgents for Agents {
     }
 
     async fn add(&self, request: AddAgent) -> Result<AddedAgent, ApiError> {
-        let agent = RemoteAgent::discover(&self.web, &request.url, request.headers).await;
-        let agent = agent.map_err(|error| api_error(tool_error(&request.url, error)))?;
+        let url = &request.url;
+        if !url.contains("://") {
+            let error = ApiError::invalid(format!("`{url:.200}` is not a whole address"));
+            return Err(error.with_next("put http:// or https:// in front of it"));
+        }
+        let unusable = |error: ClientError| api_error(tool_error(url, error));
+        let agent = RemoteAgent::discover(&self.web, url, request.headers).await;
+        let agent = agent.map_err(unusable)?;
+        agent.check_access(&self.web).await.map_err(unusable)?;
         let is_named = request.name.is_some();
         let name = request.name.unwrap_or_else(|| name_of(&agent.title));
         if name.is_empty() || name != name_of(&name) {

@@ -240,19 +240,18 @@ fn refusal(fault: Fault) -> ApiError {
 }
 
 fn tool_error(place: &str, fault: Fault) -> ToolError {
-    match fault.kind {
-        FaultKind::Denied => ToolError::Denied {
-            reason: fault.to_string(),
-        },
+    let reason = fault.cause;
+    let error = Box::new(match fault.kind {
+        FaultKind::Denied => ToolError::Denied { reason },
         FaultKind::Unreachable => ToolError::Unreachable {
             url: place.to_owned(),
-            reason: fault.to_string(),
+            reason,
         },
-        FaultKind::Conflict => ToolError::Conflict {
-            reason: fault.to_string(),
-        },
-        FaultKind::Invalid | FaultKind::Failed => ToolError::failed(fault.to_string()),
-    }
+        FaultKind::Conflict => ToolError::Conflict { reason },
+        FaultKind::Invalid | FaultKind::Failed => ToolError::failed(reason),
+    });
+    let next = fault.next;
+    ToolError::Advised { error, next }
 }
 
 impl Home {
@@ -378,6 +377,10 @@ impl NativeTool for BridgeTool {
 
     fn touches(&self) -> Vec<String> {
         self.touches.clone()
+    }
+
+    fn publishes(&self) -> bool {
+        self.tool.publishes
     }
 
     async fn call(&self, caller: &Caller, parameters: Value) -> Result<Value, ToolError> {

@@ -168,25 +168,7 @@ impl Gateway {
                 ApiError::invalid(format!("the folder cannot be installed: {error}"))
             })?;
         let plugin = tried(self.host().config(), staging.path(), &source).await?;
-        if let Some(other) = found
-            .iter()
-            .find(|other| other.name == plugin.name)
-            .map(|other| other.path.clone())
-        {
-            return Err(ApiError::Conflict(format!(
-                "there is a plugin `{}` already, in {other}: remove it first",
-                plugin.name
-            )));
-        }
-        if let Some(taken) = plugin
-            .tools
-            .iter()
-            .find(|tool| self.host().get(tool).is_some())
-        {
-            return Err(ApiError::Conflict(format!(
-                "there is a tool `{taken}` already; the plugin cannot have another of this name"
-            )));
-        }
+        self.check_names(&plugin, &found)?;
         let target = folder.join(&plugin.name);
         if target.exists() {
             return Err(ApiError::Conflict(format!(
@@ -233,6 +215,23 @@ impl Gateway {
                 fs::remove_dir_all(&target).map_err(ApiError::internal)?;
                 Err(error)
             }
+        }
+    }
+
+    /// Refuses a plugin whose name, or that of one of its tools, is taken.
+    fn check_names(&self, plugin: &Plugin, found: &[Plugin]) -> Result<(), ApiError> {
+        if let Some(other) = found.iter().find(|other| other.name == plugin.name) {
+            return Err(ApiError::Conflict(format!(
+                "there is a plugin `{}` already, in {}: remove it first",
+                plugin.name, other.path
+            )));
+        }
+        let mut tools = plugin.tools.iter();
+        match tools.find(|tool| self.host().get(tool).is_some()) {
+            Some(taken) => Err(ApiError::Conflict(format!(
+                "there is a tool `{taken}` already; the plugin cannot have another of this name"
+            ))),
+            None => Ok(()),
         }
     }
 

@@ -60,6 +60,7 @@ pub fn api_error(error: ToolError) -> ApiError {
         ToolError::InvalidSpec { .. } | ToolError::InvalidManifest { .. } => {
             ApiError::invalid(error.to_string())
         }
+        ToolError::Advised { error, next } => api_error(*error).with_next(next),
         ToolError::Denied { reason } => ApiError::Forbidden(reason),
         ToolError::Conflict { reason } => ApiError::Conflict(reason),
         // The tool ran and says in its own words why it cannot do this.

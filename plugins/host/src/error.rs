@@ -128,9 +128,26 @@ pub enum ToolError {
         /// What it says.
         message: String,
     },
+    /// Another error, with the next step that the tool names.
+    #[error("{error}; {next}")]
+    Advised {
+        /// What went wrong.
+        error: Box<ToolError>,
+        /// What the user does about it.
+        next: String,
+    },
 }
 
 impl ToolError {
+    /// The error without the advice around it.
+    #[must_use]
+    pub fn cause(&self) -> &Self {
+        match self {
+            Self::Advised { error, .. } => error,
+            plain => plain,
+        }
+    }
+
     /// Stable machine code of the variant, in snake case (`unknown_tool`, `timeout`, ...).
     #[must_use]
     pub fn kind(&self) -> &'static str {
@@ -152,6 +169,7 @@ impl ToolError {
             Self::InvalidManifest { .. } => "invalid_manifest",
             Self::Io { .. } => "io",
             Self::Failed { .. } => "failed",
+            Self::Advised { error, .. } => error.kind(),
         }
     }
 

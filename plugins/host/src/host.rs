@@ -284,6 +284,14 @@ impl ToolHost {
         }
     }
 
+    /// Whether a tool says something in public.
+    #[must_use]
+    pub fn publishes(&self, name: &str) -> bool {
+        self.entry(name).is_ok_and(
+            |entry| matches!(&entry.transport, Transport::Native(tool) if tool.publishes()),
+        )
+    }
+
     /// Sets the powers that the plugin in `folder` gets when it is next loaded.
     pub fn grant(&self, folder: PathBuf, powers: Powers) {
         self.inner

@@ -201,6 +201,11 @@ pub trait NativeTool: Send + Sync {
         Vec::new()
     }
 
+    /// Whether a call says something in public, which cannot be taken back.
+    fn publishes(&self) -> bool {
+        false
+    }
+
     /// Runs the tool. The parameters already fit the schema, and the host drops the call when
     /// its time is over.
     ///

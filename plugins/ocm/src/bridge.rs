@@ -62,6 +62,7 @@ pagi-ocm ready DATA_DIR        succeeds unless the node refused that playbook";
             context: settings.context,
             egress: context.egress,
         };
+        access.check().await?;
         let driver = Arc::new(Driver::open(access, &context.state_dir)?);
         tokio::spawn(driver.clone().run());
         let node = context.node;

@@ -30,6 +30,7 @@ pub const PARALLEL: usize = 8;
 
 const GIVE_KUBECONFIG: &str =
     "name the hub's kubeconfig: pagi plugin install ocm --set kubeconfig=/PATH/TO/FILE";
+const GIVE_CONTEXT: &str = "name a context from `kubectl config get-contexts`, or its file with --set kubeconfig=/PATH/TO/FILE";
 
 /// How the hub is found.
 #[derive(Clone, Debug)]
@@ -63,16 +64,25 @@ impl Access {
             let cause = error.to_string();
             let cause = cause.lines().next().unwrap_or_default();
             let cause = format!("no hub is known: {cause}");
-            in_cluster.ok_or_else(|| Fault::new(FaultKind::Invalid, cause, GIVE_KUBECONFIG))
+            let next = match self.context {
+                Some(_) => GIVE_CONTEXT,
+                None => GIVE_KUBECONFIG,
+            };
+            in_cluster.ok_or_else(|| Fault::new(FaultKind::Invalid, cause, next))
         })
+    }
+
+    /// Whether the settings name a hub. Nothing is contacted, so one that is down passes.
+    ///
+    /// # Errors
+    /// [`FaultKind::Invalid`] without a usable kubeconfig, [`FaultKind::Denied`] by the egress rules.
+    pub async fn check(&self) -> Result<(), Fault> {
+        let url = self.config().await?.cluster_url.to_string();
+        check_url(&url, &self.egress).map_err(denied)
     }
 
     /// Whether the egress rules allow the hub's name and all its addresses.
     async fn allow(&self, url: &str, host: &str) -> Result<(), Fault> {
-        let denied = |why| {
-            let next = "see `[egress]` in the node's config.toml";
-            Fault::new(FaultKind::Denied, why, next)
-        };
         check_url(url, &self.egress).map_err(denied)?;
         let found = tokio::net::lookup_host((host.trim_matches(['[', ']']), 0)).await;
         found
@@ -235,6 +245,11 @@ fn root_cause(error: &kube::Error) -> String {
     last.replace(char::is_control, " ")
 }
 
+fn denied(why: impl std::fmt::Display) -> Fault {
+    let next = "see `[egress]` in the node's config.toml";
+    Fault::new(FaultKind::Denied, why, next)
+}
+
 fn unreachable(url: &str, why: &str) -> Fault {
     Fault::new(
         FaultKind::Unreachable,
@@ -274,8 +289,7 @@ fn fault(url: &str, error: &kube::Error) -> Fault {
 mod tests {
     use super::*;
 
-    async fn refusal(server: Option<&str>, egress: Egress) -> Fault {
-        let folder = tempfile::tempdir().unwrap();
+    fn access(folder: &tempfile::TempDir, server: Option<&str>, egress: Egress) -> Access {
         let path = folder.path().join("config");
         if let Some(server) = server {
             let config = json!({"current-context": "c",
@@ -283,12 +297,28 @@ mod tests {
                 "clusters": [{"name": "c", "cluster": {"server": server}}]});
             std::fs::write(&path, config.to_string()).unwrap();
         }
-        let access = Access {
+        Access {
             kubeconfig: Some(path),
             context: None,
             egress,
-        };
-        access.connect().await.err().unwrap()
+        }
+    }
+
+    async fn refusal(server: Option<&str>, egress: Egress) -> Fault {
+        let folder = tempfile::tempdir().unwrap();
+        let access = access(&folder, server, egress);
+        let fault = access.connect().await.err().unwrap();
+        assert_eq!(access.check().await.unwrap_err(), fault);
+        fault
+    }
+
+    #[tokio::test]
+    async fn a_hub_that_is_down_passes_the_check_and_an_unknown_context_does_not() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut down = access(&folder, Some("https://hub.invalid:6443"), Egress::default());
+        assert_eq!(down.check().await, Ok(()));
+        down.context = Some("nope".into());
+        assert_eq!(down.check().await.unwrap_err().kind, FaultKind::Invalid);
     }
 
     #[tokio::test]

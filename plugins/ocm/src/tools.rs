@@ -65,6 +65,7 @@ fn tool(
         parameters: json!({"type": "object", "properties": properties, "required": required,
             "additionalProperties": false}),
         read_only: false,
+        publishes: false,
         examples: examples.map(|(said, meant)| (said.into(), meant)).collect(),
     }
 }

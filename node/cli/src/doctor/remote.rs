@@ -35,6 +35,7 @@ pub(super) async fn checks(client: &Client) -> Vec<Check> {
         peers(node.peers, !node.bootstrap.is_empty()),
     ];
     checks.extend(node.copy_seen_by.as_deref().map(copy));
+    checks.extend(node.git_error.as_deref().map(git));
     checks.push(match get(client, "/swarm/members").await {
         Ok(membership) => swarm(&membership),
         Err(error) => Check::fail("swarm", error.cause, error.next),
@@ -121,6 +122,15 @@ fn copy(witness: &str) -> Check {
         "identity",
         format!("{witness} reports a second node with the same key as this one"),
         "if you run a copy of this data directory, stop it; a node of its own starts with an empty one",
+    )
+}
+
+/// A warning only: the swarm learns without the forge.
+fn git(error: &str) -> Check {
+    Check::warn(
+        "Git",
+        error,
+        "see to that, then run `pagi tool call hive_pull`; a change of [hive.git] in config.toml needs a restart",
     )
 }
 

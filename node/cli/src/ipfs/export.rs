@@ -20,11 +20,12 @@ pub(super) async fn export(
     ctx: &Context,
 ) -> anyhow::Result<()> {
     let place = Place::parse(cid)?;
-    let url = format!("/ipfs/car/{}?{}", encode(&place.text), fetch.query());
     if ctx.json && output.is_none() {
         let cause = "a CAR and a JSON document do not go to one place";
         return Err(CliError::usage(cause, "with --json give -o FILE too").into());
     }
+    let cid = place.resolve(fetch, client).await?;
+    let url = format!("/ipfs/car/{}?{}", encode(&cid), fetch.query());
     let body = client.download(&url).await?;
     let mut hasher = PieceHasher::default();
     let seen = &mut |part: &[u8]| hasher.update(part);
@@ -35,7 +36,7 @@ pub(super) async fn export(
     };
     let sent = get::save(body, &output, seen, ctx).await?;
     let piece = hasher.finish();
-    let done = json!({ "cid": place.text, "path": output, "bytes": sent, "piece": piece });
+    let done = json!({ "cid": cid, "path": output, "bytes": sent, "piece": piece });
     ctx.show(&done, || {
         let path = render::clean_line(&output.display().to_string());
         let sent = progress::bytes(sent);

@@ -2,7 +2,7 @@
 
 use pagi_api::content::{AddPin, PinView};
 
-use super::{PinCommand, Place};
+use super::{FetchArgs, PinCommand, Place};
 use crate::{
     CliError, Context,
     client::{Client, encode},
@@ -15,7 +15,7 @@ pub(super) async fn pin(command: PinCommand, client: &Client, ctx: &Context) -> 
             let place = Place::parse(&cid)?;
             let path = format!("/ipfs/pins?{}", fetch.query());
             let request = AddPin {
-                cid: place.text,
+                cid: place.resolve(&fetch, client).await?,
                 name,
             };
             let pin: PinView = client.post(&path, &request).await?;
@@ -23,7 +23,8 @@ pub(super) async fn pin(command: PinCommand, client: &Client, ctx: &Context) -> 
         }
         PinCommand::Rm { cid } => {
             let place = Place::parse(&cid)?;
-            let path = format!("/ipfs/pins/{}", encode(&place.text));
+            let cid = place.resolve(&FetchArgs::default(), client).await?;
+            let path = format!("/ipfs/pins/{}", encode(&cid));
             let pin: PinView = client
                 .delete(&path)
                 .await

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::progress::bytes;
 use crate::{
-    Context,
+    CliError, Context,
     client::{Client, encode},
     context::read_input,
     render::{self, Table},
@@ -60,7 +60,7 @@ pub enum RemoteCommand {
 /// `pagi ipfs friend …`.
 #[derive(Debug, Subcommand)]
 pub enum FriendCommand {
-    /// Make an access token for a friend; a friend who has one gets a new token and quota
+    /// Make an access token for a friend; a friend who has one keeps it and gets the new quota
     Add {
         /// What to call the friend
         name: String,
@@ -158,7 +158,13 @@ pub(super) async fn remote(
             endpoint,
             token_file,
         } => {
-            let token = read_input(&token_file)?;
+            // The name is not shown, since it may be the token itself.
+            let token = read_input(&token_file).map_err(|_| {
+                CliError::usage(
+                    "the file with the token cannot be read",
+                    "name a file that holds the token, or give `-` and pipe the token in",
+                )
+            })?;
             let service = json!({"name": name, "endpoint": endpoint, "token": token.trim()});
             ("/services".to_owned(), Some(service))
         }
@@ -224,6 +230,15 @@ pub(super) async fn friend(
             let friend = json!({"name": name, "quota": quota, "listen": listen});
             let access: Value = client.post("/storage/friends", &friend).await?;
             let field = |name| (name, access[name].as_str().unwrap_or_default().to_owned());
+            if access["token"].is_null() {
+                let text = render::fields(&[field("endpoint"), ("quota", bytes(quota))]);
+                show(ctx, access, text)?;
+                ctx.note(&format!(
+                    "{name} keeps the same token. For a new one, run `pagi ipfs friend rm {name}`, which \
+                     removes the pins too, and add the friend again."
+                ));
+                return Ok(());
+            }
             let text = render::fields(&["endpoint", "token"].map(field));
             show(ctx, access, text)?;
             ctx.note(

@@ -13,11 +13,12 @@ use pagi_api::{
     goal::{GoalRequest, GoalStatus, Interaction, ProgressSink},
     messages::SentMessage,
     schedules::RunStatus,
+    twins::Twin,
 };
 use pagi_plugin_host::ToolSource;
 use pagi_twin::{Mind, inference::Engine};
 
-use super::PagiNode;
+use super::{PagiNode, api::status::said};
 
 struct Twins {
     mind: Mind,
@@ -48,30 +49,23 @@ impl Twins {
 #[async_trait]
 impl Host for Twins {
     async fn agents(&self) -> Result<Vec<Agent>, ApiError> {
-        let (mut twins, mut own) = (self.node()?.everybody().await?, self.mind.twins()?);
-        own.retain(pagi_api::twins::Twin::is_active);
-        twins.retain(|twin| !twin.local || own.iter().any(|own| own.did == twin.did));
-        // The oldest twin of this node comes first.
-        twins.sort_by_key(|twin| {
-            (
-                !twin.local,
-                own.iter()
-                    .find(|own| own.did == twin.did)
-                    .map(|own| &own.created_at),
-            )
+        let own = self.mind.twins()?.into_iter();
+        let own = own.filter(Twin::is_active).map(|twin| Agent {
+            place: Place::Here,
+            name: said(&twin, "name"),
+            role: said(&twin, "role"),
+            twin_id: twin.twin_id,
+            did: twin.did,
         });
-        let agents = twins.into_iter().map(|twin| Agent {
-            place: if twin.local {
-                Place::Here
-            } else {
-                Place::Swarm
-            },
+        let others = self.node()?.twins_elsewhere().await?.into_iter();
+        let others = others.map(|twin| Agent {
+            place: Place::Swarm,
             twin_id: twin.twin_id,
             did: twin.did,
             name: twin.name,
             role: twin.role,
         });
-        Ok(agents.collect())
+        Ok(own.chain(others).collect())
     }
 
     async fn skills(&self, agent: &Agent) -> Result<Vec<Skill>, ApiError> {

@@ -3,7 +3,7 @@
 mod daily;
 mod library;
 mod presence;
-mod status;
+pub(super) mod status;
 mod tools;
 mod trust;
 
@@ -49,6 +49,7 @@ pub struct PagiNode {
     pub(super) mind: Mind,
     pub(super) models: super::models::ModelRoom,
     pub(super) copies: Arc<pagi_membership::Copies>,
+    pub(super) git: Option<pagi_hive::git::Bridge>,
     pub(super) gateway: Arc<Gateway>,
     pub(super) mcp_servers: Arc<pagi_gateway::McpServers>,
     pub(super) agents: pagi_gateway::Agents,

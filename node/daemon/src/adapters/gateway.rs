@@ -112,7 +112,7 @@ impl Tools for Gateway {
         let tool = info(self.host().get(real_name(name))?);
         let risk = match tool.name.as_str() {
             RUN_SCRIPT | super::updates::APPLY => Risk::RunsCode,
-            "publish_note" | "update_note" | "delete_note" => Risk::Publishes,
+            name if self.host().publishes(name) => Risk::Publishes,
             "fetch_url" => Risk::Browses,
             "remember" => Risk::Remembers,
             _ if !tool.read_only => Risk::Acts,

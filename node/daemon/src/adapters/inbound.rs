@@ -17,7 +17,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-use super::{announcements::Board, blocks, network::Network, request_slots::Places, votes, work};
+use super::{announcements::Board, blocks, network::Network, votes, work};
 
 /// Election messages that wait for the hive.
 const QUEUED_VOTES: usize = 256;
@@ -181,7 +181,7 @@ impl Rooms {
         mut requests: mpsc::Receiver<InboundRequest>,
         ballots: mpsc::Sender<InboundRequest>,
     ) {
-        let places = Arc::new(Places::default());
+        let places = Arc::new(pagi_swarm::Places::default());
         while let Some(mut request) = requests.recv().await {
             let peer = request.peer_id.clone();
             match Request::take(&mut request.data) {

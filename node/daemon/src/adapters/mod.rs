@@ -15,7 +15,6 @@ mod evaluate;
 mod gateway;
 mod inbound;
 mod last_seen;
-mod misbehaviour;
 mod models;
 mod network;
 mod node_tools;
@@ -24,7 +23,6 @@ mod pinning;
 mod place;
 mod reach;
 mod reputation;
-mod request_slots;
 mod schedules;
 mod start;
 mod swarm_tools;
@@ -38,9 +36,7 @@ use std::sync::Arc;
 
 use pagi_cli::CliError;
 use pagi_control::Control;
-use pagi_hive::Hive;
-use pagi_store::{Store, StoreError};
-use pagi_swarm::Swarm;
+use pagi_store::StoreError;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -50,10 +46,6 @@ pub use self::{api::PagiNode, gateway::Gateway};
 pub struct Running {
     /// What it offers its user.
     pub node: Arc<PagiNode>,
-    hive: Hive,
-    swarm: Swarm,
-    store: Store,
-    heard: Arc<last_seen::Heard>,
     pumps: Vec<JoinHandle<()>>,
     work: JoinHandle<()>,
     schedules: JoinHandle<()>,
@@ -68,7 +60,7 @@ fn cannot(what: &str, error: &dyn std::fmt::Display, next: &str) -> CliError {
 impl Running {
     /// Waits until the store can keep nothing any more, for want of a disk that works; gives the cause.
     pub async fn failed(&self) -> StoreError {
-        self.store.closed().await.unwrap_or(StoreError::Closed)
+        self.node.store.closed().await.unwrap_or(StoreError::Closed)
     }
 
     /// Waits until another build of the program is to run.
@@ -90,15 +82,15 @@ impl Running {
         }
         self.node.a2a.get().inspect(|a2a| a2a.stop());
         tokio::join!(self.node.mcp_servers.end(), self.node.gateway.end());
-        self.heard.keep_all().await;
-        self.hive.shutdown().await;
-        reach::remember_peers(&self.store, &self.swarm).await;
+        self.node.heard.keep_all().await;
+        self.node.hive.shutdown().await;
+        reach::remember_peers(&self.node.store, &self.node.swarm).await;
         // The step-down message is on its way; the network needs a moment of its own to send it.
-        self.swarm.shutdown().await;
+        self.node.swarm.shutdown().await;
         for pump in self.pumps {
             pump.abort();
         }
-        self.store.close().await;
+        self.node.store.close().await;
     }
 }
 
@@ -108,6 +100,7 @@ mod tests {
 
     use pagi_cli::{lost_keys, passphrase, store_advice};
     use pagi_messages::SigningIdentity;
+    use pagi_store::Store;
 
     use super::*;
 

@@ -21,7 +21,7 @@ use pagi_swarm::{Swarm, SwarmError};
 use pagi_twin::ports::{Adopted, Collective, PublishError};
 use tokio::sync::Semaphore;
 
-use super::{blocks, misbehaviour::Strikes, votes};
+use super::{blocks, votes};
 
 /// Time to fetch one block.
 const FETCH_TIME: Duration = Duration::from_secs(20);
@@ -46,7 +46,7 @@ pub struct Network {
     /// Places for what is on its way to the network.
     under_way: Arc<Semaphore>,
     /// How often peers misbehaved. A counter behind a lock, as the hive calls it from anywhere.
-    strikes: Mutex<Strikes>,
+    strikes: Mutex<pagi_swarm::Strikes>,
 }
 
 impl Network {

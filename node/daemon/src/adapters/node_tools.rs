@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
-use pagi_api::{now_ms, twins::AppendMemory};
+use pagi_api::{
+    now_ms,
+    twins::{AppendMemory, Twin},
+};
 use pagi_hive::{Hive, git::Bridge};
 use pagi_messages::{Did, SigningIdentity, Verified, to_dag_cbor};
 use pagi_playbook::{Artifact, Bullet, Delta, Evidence, document, parse_toml, update};
@@ -131,6 +134,19 @@ pub(super) fn twin_of(caller: &Caller, named: Option<String>) -> Result<String, 
     }
 }
 
+/// As [`twin_of`], but the node's user need not name the default twin.
+pub(super) fn twin_or_default(
+    mind: &Mind,
+    by: &Caller,
+    named: Option<String>,
+) -> Result<String, ToolError> {
+    if by.twin_id.is_some() || named.is_some() {
+        return twin_of(by, named);
+    }
+    let twin = Twin::default_of(mind.twins().map_err(failed)?).map(|twin| twin.twin_id);
+    twin.ok_or_else(|| failed("there is no twin yet: run `pagi twin create`"))
+}
+
 fn remember(mind: Mind) -> Native {
     #[derive(Deserialize)]
     struct In {
@@ -148,7 +164,7 @@ fn remember(mind: Mind) -> Native {
             let mind = mind.clone();
             async move {
                 let input: In = read(parameters)?;
-                let twin_id = twin_of(&caller, input.twin_id)?;
+                let twin_id = twin_or_default(&mind, &caller, input.twin_id)?;
                 let entry = AppendMemory {
                     role: "user".into(),
                     content: input.content,
@@ -183,7 +199,7 @@ fn recall(mind: Mind) -> Native {
             let mind = mind.clone();
             async move {
                 let input: In = read(parameters)?;
-                let twin_id = twin_of(&caller, input.twin_id)?;
+                let twin_id = twin_or_default(&mind, &caller, input.twin_id)?;
                 let found = mind
                     .recall(&twin_id, &input.query, input.limit)
                     .await
@@ -225,7 +241,7 @@ fn did_sign_artifact(mind: Mind) -> Native {
             let mind = mind.clone();
             async move {
                 let input: In = read(parameters)?;
-                let twin_id = twin_of(&caller, input.twin_id)?;
+                let twin_id = twin_or_default(&mind, &caller, input.twin_id)?;
                 let identity = identity(&mind, &twin_id)?;
                 let signature = identity.sign(&artifact_bytes(&input.artifact)?);
                 Ok(json!({"did": identity.did(), "signature": signature,
@@ -339,22 +355,30 @@ fn hive_pull(hive: Hive, git: Option<Bridge>) -> Native {
         "Pulls the hive's newest playbook",
         json!({"type": "object", "properties": {}}),
         READS,
-        move |_, _| {
+        move |caller, _| {
             let (hive, git) = (hive.clone(), git.clone());
             async move {
                 let snapshot = hive.playbook();
-                if let Some(Err(error)) = git.map(|git| git.playbook(snapshot.head)) {
-                    tracing::warn!(%error, "the playbook was not queued for Git");
-                }
                 let text = format!(
                     "The playbook is at {}, {} revisions from its genesis, with {} learned cases.",
                     snapshot.head,
                     snapshot.revisions,
                     snapshot.state.cases().count()
                 );
-                Ok(json!({"text": text, "cid": snapshot.head.to_string(),
-                          "revisions": snapshot.revisions,
-                          "playbook": snapshot.state.to_toml()}))
+                let mut told = json!({"text": text, "cid": snapshot.head.to_string(),
+                                      "revisions": snapshot.revisions,
+                                      "playbook": snapshot.state.to_toml()});
+                // A twin may work for strangers, who are not to read of the forge.
+                let done = match git {
+                    Some(git) if caller.twin_id.is_none() => git.playbook(snapshot.head).await,
+                    Some(git) => git.queue_playbook(snapshot.head),
+                    None => Ok(()),
+                };
+                if let Err(error) = done {
+                    told["text"] = json!(format!("{text} It is not written to Git: {error}"));
+                    told["git_error"] = json!(error.to_string());
+                }
+                Ok(told)
             }
         },
     )
@@ -385,7 +409,7 @@ fn hive_push(mind: Mind, hive: Hive, git: Option<Bridge>) -> Native {
             let (mind, hive, git) = (mind.clone(), hive.clone(), git.clone());
             async move {
                 let input: In = read(parameters)?;
-                let twin_id = twin_of(&caller, input.twin_id)?;
+                let twin_id = twin_or_default(&mind, &caller, input.twin_id)?;
                 let identity = identity(&mind, &twin_id)?;
                 let snapshot = hive.playbook();
                 // With nothing else to push, what was learned is the lesson itself.

@@ -19,61 +19,72 @@ use super::{
 
 const ANSWER_TIME: Duration = Duration::from_secs(10);
 
-pub(super) struct Rooms(pub Swarm, pub Hive, pub ContentNode, pub Arc<Gateway>);
+pub(super) struct Rooms {
+    pub swarm: Swarm,
+    pub hive: Hive,
+    pub files: ContentNode,
+    pub gateway: Arc<Gateway>,
+}
 
 #[async_trait]
 impl Host for Rooms {
     async fn hold(&self, root: Cid, providers: &[String], max_bytes: u64) -> Result<u64, ApiError> {
-        let held = self.0.hold_dag(root, providers, max_bytes).await;
+        let held = self.swarm.hold_dag(root, providers, max_bytes).await;
         held.map_err(content_error)
     }
 
     async fn release_others(&self, wanted: &[Cid]) -> Result<(), ApiError> {
-        let released = self.0.release_holds(wanted, &self.2.needed()?).await;
+        let released = self
+            .swarm
+            .release_holds(wanted, &self.files.needed()?)
+            .await;
         released.map_err(content_error)
     }
 
     async fn announce(&self, root: Cid, publicly: bool) {
         if publicly {
-            let _ = self.0.provide_publicly(&root).await;
+            let _ = self.swarm.provide_publicly(&root).await;
         }
-        let _ = self.0.provide(&root).await;
+        let _ = self.swarm.provide(&root).await;
     }
 
     fn playbook_head(&self) -> Cid {
-        self.1.playbook().head
+        self.hive.playbook().head
     }
 
     async fn playbook_file(&self) -> Result<Cid, ApiError> {
-        let toml = Ok(self.1.playbook().state.to_toml().into_bytes());
+        let toml = Ok(self.hive.playbook().state.to_toml().into_bytes());
         let body: pagi_api::content::ByteStream = Box::pin(futures::stream::iter([toml]));
-        let added = self.0.add_file(body, CidProfile::default(), None).await;
+        let added = self.swarm.add_file(body, CidProfile::default(), None).await;
         Ok(added.map_err(content_error)?.cid)
     }
 
     fn nodes(&self) -> Vec<Did> {
-        self.1.nodes()
+        self.hive.nodes()
     }
 
     async fn ask(&self, node: &Did, report: Vec<u8>) -> Option<Vec<u8>> {
         let request = Request::Keep.encode(&report);
-        self.0.request_node(node, request, ANSWER_TIME).await.ok()
+        self.swarm
+            .request_node(node, request, ANSWER_TIME)
+            .await
+            .ok()
     }
 
     async fn addresses(&self) -> Vec<String> {
-        let public = self.0.reach().await.map(|reach| reach.external_addrs);
-        let own = self.0.listen_addrs().await;
+        let public = self.swarm.reach().await.map(|reach| reach.external_addrs);
+        let own = self.swarm.listen_addrs().await;
         [public, own].into_iter().flatten().flatten().collect()
     }
 
     async fn dial(&self, addresses: &[String]) {
-        self.0.dial_all(addresses).await;
+        self.swarm.dial_all(addresses).await;
     }
 
     fn offer_tools(&self, room: Option<Arc<Pinning>>) {
         for tool in TOOLS {
             let Some(room) = room.clone() else {
-                self.3.host().remove_native(tool.name);
+                self.gateway.host().remove_native(tool.name);
                 continue;
             };
             let run = move |_, parameters| {
@@ -85,7 +96,7 @@ impl Host for Rooms {
                 ..if tool.read_only { READS } else { SHARES }
             };
             let made = native(tool.name, tool.description, tool.parameters(), hints, run);
-            if let Err(error) = self.3.host().register_native(Arc::new(made)) {
+            if let Err(error) = self.gateway.host().register_native(Arc::new(made)) {
                 tracing::warn!(tool.name, %error, "a tool for pinning services is not offered");
             }
         }

@@ -83,16 +83,9 @@ fn schedule_goal(scheduler: Arc<Scheduler>) -> Native {
 impl Host for Rooms {
     async fn check(&self, spec: &mut NewSchedule) -> Result<(), ApiError> {
         if spec.twin_id.is_empty() {
-            let oldest = self
-                .mind
-                .twins()?
-                .into_iter()
-                .min_by_key(|twin| (!twin.is_active(), twin.created_at.clone()));
-            spec.twin_id = oldest
-                .ok_or_else(|| {
-                    ApiError::invalid("there is no twin to run it; `pagi twin create` makes one")
-                })?
-                .twin_id;
+            let none = "there is no twin to run it; `pagi twin create` makes one";
+            let twin = pagi_api::twins::Twin::default_of(self.mind.twins()?);
+            spec.twin_id = twin.ok_or_else(|| ApiError::invalid(none))?.twin_id;
         }
         if let Some(url) = &spec.webhook {
             self.web.client_for(url).map_err(api_error)?;

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::{
     announcements::Board,
-    node_tools::{Native, READS, SHARES, WRITES, failed, identity, native, read, twin_of},
+    node_tools::{Native, READS, SHARES, WRITES, failed, identity, native, read, twin_or_default},
 };
 
 /// Days a credential holds unless said otherwise.
@@ -62,7 +62,7 @@ fn send_message(mind: Mind) -> Native {
             let mind = mind.clone();
             async move {
                 let input: In = read(parameters)?;
-                let twin_id = twin_of(&caller, input.from_twin_id)?;
+                let twin_id = twin_or_default(&mind, &caller, input.from_twin_id)?;
                 let request = SendMessage {
                     to_did: input.to_did,
                     to_url: input.to_url,
@@ -172,7 +172,7 @@ fn issue(mind: Mind, board: Arc<Board>) -> Native {
             let (mind, board) = (mind.clone(), board.clone());
             async move {
                 let input: In = read(parameters)?;
-                let twin_id = twin_of(&caller, input.issuer_twin_id)?;
+                let twin_id = twin_or_default(&mind, &caller, input.issuer_twin_id)?;
                 let identity = identity(&mind, &twin_id)?;
                 let subject: Did = input.subject_did.parse().map_err(failed)?;
                 let contributions = match input.contributions {

@@ -79,6 +79,28 @@ async fn an_added_agent_is_a_tool_and_its_words_are_not_the_users() {
 }
 
 #[tokio::test]
+async fn an_agent_that_does_not_let_us_in_is_not_added() {
+    let (theirs, ours) = (Home::new(), Home::new());
+    let (server, _client) = tokio::join!(theirs.start(), ours.start());
+    server.twin().await;
+    let address = server.http.address().to_string();
+    let url = format!("http://{address}");
+    let cases: [(&[&str], &str); 3] = [
+        (&["agent", "add", &url], "none was given"),
+        (
+            &["agent", "add", &url, "--token=token.txt"],
+            "refuses the token",
+        ),
+        (&["agent", "add", &address], "http://"),
+    ];
+    for (command, why) in cases {
+        let said = ours.pagi(command).await.complaint(1);
+        assert!(said.contains(why), "{said}");
+    }
+    assert_eq!(ours.json(&["agent", "list"]).await, json!([]));
+}
+
+#[tokio::test]
 async fn a_task_waits_for_a_node_that_is_off_through_a_restart_of_our_own() {
     let (here, there) = (Home::new(), Home::new());
     let near = here.start().await;

@@ -50,6 +50,34 @@ async fn a_session_from_up_to_the_playbook() {
     })
     .await;
 
+    status_and_twins(&home, &ready, twin_id).await;
+    memory_and_emotion(&home, twin_id).await;
+    let done = goals(&home).await;
+    tools_and_actions(&home).await;
+    artifact_and_playbook(&home, &done).await;
+    events_and_audit(&home).await;
+    documents(&home).await;
+    assert_eq!(home.json(&["plugin", "list"]).await, json!([]));
+    assert_eq!(home.json(&["doctor"]).await["ok"], true);
+    token_over_tcp(&home, &ready).await;
+    plain_text(&home).await;
+
+    // Ctrl-C ends it in order.
+    let pid = rustix::process::Pid::from_raw(i32::try_from(up.id().unwrap()).unwrap()).unwrap();
+    rustix::process::kill_process(pid, Signal::INT).unwrap();
+    let ended = timeout(DEADLINE, up.wait())
+        .await
+        .expect("an end in time")
+        .unwrap();
+    assert_eq!(ended.code(), Some(0));
+    assert_eq!(
+        lines.next_line().await.unwrap(),
+        None,
+        "one document and nothing else"
+    );
+}
+
+async fn status_and_twins(home: &Home, ready: &Value, twin_id: &str) {
     let status = home.json(&["status"]).await;
     assert_eq!(status["node"]["did"], ready["did"]);
     assert_eq!(home.json(&["peers"]).await, json!([]));
@@ -74,7 +102,9 @@ async fn a_session_from_up_to_the_playbook() {
         (&paused["state"]["status"], &paused["state"]["rank"]),
         (&json!("paused"), &json!(3))
     );
+}
 
+async fn memory_and_emotion(home: &Home, twin_id: &str) {
     let kept = home
         .json(&["memory", "add", "The disk should stay below 90%."])
         .await;
@@ -87,7 +117,10 @@ async fn a_session_from_up_to_the_playbook() {
     let felt = home.json(&["emotion", "set", "content", "0.4"]).await;
     assert_eq!(felt["mood"], "content");
     assert_eq!(home.json(&["emotion", "get"]).await["mood"], "content");
+}
 
+/// Gives the goal that was completed.
+async fn goals(home: &Home) -> Value {
     let plan = home.json(&["plan", "What is 17 * 23?"]).await;
     assert_eq!(plan["steps"][0]["tool"], "calculator");
     let done = home
@@ -100,7 +133,10 @@ async fn a_session_from_up_to_the_playbook() {
         .await
         .document_of(1);
     assert_eq!(refused["status"], "refused");
+    done
+}
 
+async fn tools_and_actions(home: &Home) {
     let tools = home.json(&["tool", "list"]).await;
     assert!(
         tools
@@ -140,7 +176,9 @@ async fn a_session_from_up_to_the_playbook() {
         home.json(&["act", "write-file", "a.txt", "hello"]).await["status"],
         "done"
     );
+}
 
+async fn artifact_and_playbook(home: &Home, done: &Value) {
     let artifact = done["artifact_cid"].as_str().unwrap();
     until("the artifact to be merged", async || {
         let shown = home.json(&["artifact", "show", artifact]).await;
@@ -179,7 +217,9 @@ async fn a_session_from_up_to_the_playbook() {
         std::fs::read_to_string(exported).unwrap(),
         playbook["toml"].as_str().unwrap()
     );
+}
 
+async fn events_and_audit(home: &Home) {
     let events = home.json(&["events", "--limit", "500"]).await;
     let kinds: Vec<&str> = events
         .as_array()
@@ -203,7 +243,9 @@ async fn a_session_from_up_to_the_playbook() {
             .iter()
             .any(|entry| entry["action"] == "ethics_refused")
     );
+}
 
+async fn documents(home: &Home) {
     let file = home.root().join("document.json");
     std::fs::write(&file, "{\"hello\": [1, 2, {\"deep\": true}]}").unwrap();
     let put = home.json(&["ipfs", "put", file.to_str().unwrap()]).await;
@@ -211,8 +253,9 @@ async fn a_session_from_up_to_the_playbook() {
         .json(&["ipfs", "get", put["cid"].as_str().unwrap()])
         .await;
     assert_eq!(got, json!({"hello": [1, 2, {"deep": true}]}));
-    assert_eq!(home.json(&["plugin", "list"]).await, json!([]));
-    assert_eq!(home.json(&["doctor"]).await["ok"], true);
+}
+
+async fn token_over_tcp(home: &Home, ready: &Value) {
     let token = std::fs::read_to_string(home.data().join("token")).unwrap();
     assert_eq!(home.json(&["token"]).await["token"], token.trim());
 
@@ -231,8 +274,10 @@ async fn a_session_from_up_to_the_playbook() {
     let mut wrong = command(home.root());
     wrong.args(["status", "--control", control, "--token", &"0".repeat(64)]);
     assert!(run(&mut wrong).await.complaint(1).contains("pagi token"));
+}
 
-    // What a person reads is not JSON and has no colours in a pipe.
+/// What a person reads is not JSON and has no colours in a pipe.
+async fn plain_text(home: &Home) {
     for words in [
         &["status"][..],
         &["twin", "list"],
@@ -251,20 +296,6 @@ async fn a_session_from_up_to_the_playbook() {
             "{outcome:?}"
         );
     }
-
-    // Ctrl-C ends it in order.
-    let pid = rustix::process::Pid::from_raw(i32::try_from(up.id().unwrap()).unwrap()).unwrap();
-    rustix::process::kill_process(pid, Signal::INT).unwrap();
-    let ended = timeout(DEADLINE, up.wait())
-        .await
-        .expect("an end in time")
-        .unwrap();
-    assert_eq!(ended.code(), Some(0));
-    assert_eq!(
-        lines.next_line().await.unwrap(),
-        None,
-        "one document and nothing else"
-    );
 }
 
 #[tokio::test]

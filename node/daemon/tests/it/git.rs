@@ -141,6 +141,67 @@ async fn without_git_or_a_remote_the_hive_goes_on_and_says_what_is_wrong() {
     assert!(refused.stdout.contains("[hive.git] remote"), "{refused:?}");
 }
 
+/// What the doctor says of Git; empty if nothing.
+async fn diagnosis(home: &Home) -> String {
+    let outcome = home.pagi(&["doctor", "--json"]).await;
+    let doctor: Value = serde_json::from_str(&outcome.stdout).unwrap();
+    let checks = doctor["checks"].as_array().unwrap();
+    let found = checks.iter().find(|check| check["name"] == "Git");
+    let detail = found.and_then(|check| check["detail"].as_str());
+    detail.unwrap_or_default().to_owned()
+}
+
+#[tokio::test]
+async fn a_missing_repository_is_told_to_the_user_until_it_is_there() {
+    if !has_git() {
+        return;
+    }
+    let home = Home::new();
+    let bare = home.root().join("missing.git");
+    home.configure(&format!("[hive.git]\nremote = {bare:?}\n"));
+    let node = home.start().await;
+    let pulled = node.tool("hive_pull", json!({})).await;
+    let why = pulled["git_error"].as_str().unwrap();
+    assert!(why.contains("missing.git"), "{why}");
+    assert_eq!(diagnosis(&home).await, why);
+    let as_twin = json!({"twin_id": node.twin().await, "parameters": {}});
+    let pulled = node.post("/execute/hive_pull", as_twin).await;
+    assert!(!pulled.to_string().contains("missing.git"), "{pulled}");
+
+    git(home.root(), &["init", "--quiet", "--bare", "missing.git"]).unwrap();
+    let pulled = node.tool("hive_pull", json!({})).await;
+    assert_eq!(pulled["git_error"], Value::Null);
+    assert_eq!(diagnosis(&home).await, "");
+}
+
+#[tokio::test]
+async fn the_user_need_not_name_the_default_twin() {
+    let home = Home::new();
+    let node = home.start().await;
+    node.alone_in_office().await;
+    let first = node.twin().await;
+    let did = node.get(&format!("/twins/{first}")).await["did"].take();
+    let pushed = node.tool("hive_push", json!({"critique": UNITS})).await;
+    let path = format!("/artifacts/{}", pushed["cid"].as_str().unwrap());
+    assert_eq!(node.get(&path).await["author"], did);
+    let signed = node.tool("did_sign_artifact", json!({"artifact": 1})).await;
+    assert_eq!(signed["did"], did);
+    node.tool("remember", json!({"content": "The boat is blue"}))
+        .await;
+    let found = node.tool("recall", json!({"query": "boat"})).await;
+    assert_eq!(found["memories"][0]["content"], "The boat is blue");
+}
+
+#[test]
+fn the_guide_repeats_no_section_that_the_configuration_has() {
+    let guide = include_str!("../../../../docs/guide/playbook.md");
+    for rest in guide.split("```toml\n").skip(1) {
+        let (block, _) = rest.split_once("```").unwrap();
+        let pasted = format!("{}{block}", pagi_cli::config::TEMPLATE);
+        assert!(pasted.parse::<toml::Table>().is_ok(), "{block}");
+    }
+}
+
 /// A node with a forge that has its playbook, and Ada's clone of it.
 struct Forge {
     node: Node,
@@ -196,18 +257,7 @@ impl Forge {
 
     /// Runs `hive_pull`; whether it wrote to the forge.
     async fn pull(&self) -> bool {
-        let jobs = async || {
-            let mut jobs = self.audit("git_mirrored").await;
-            jobs.retain(|job| job["detail"]["branch"] == "main");
-            jobs
-        };
-        let before = jobs().await.len();
-        self.node.tool("hive_pull", json!({})).await;
-        until("the Git job to end", async || {
-            let job = jobs().await.into_iter().nth(before).ok_or("no end")?;
-            Ok(job["verdict"] == "accepted")
-        })
-        .await
+        self.node.tool("hive_pull", json!({})).await["git_error"].is_null()
     }
 
     /// The verdicts on a commit so far.
@@ -247,7 +297,6 @@ impl Forge {
 
 fn with_bullet(text: &str) -> impl Fn(String) -> String {
     move |playbook| {
-        let playbook = playbook.replace("bullets = []\n", "");
         format!("{playbook}\n[[learned.bullets]]\nsection = \"tips\"\ntext = {text:?}\n")
     }
 }
@@ -320,6 +369,8 @@ async fn a_refused_change_is_reported_and_stays_on_the_forge_until_it_is_correct
         report["reason"].to_string().contains("injection"),
         "{report}"
     );
+    let why = diagnosis(&forge.home).await;
+    assert!(why.contains("injection"), "{why}");
     assert!(!forge.knows(order).await);
     assert_eq!(forge.playbook(), theirs);
 
@@ -366,4 +417,37 @@ async fn each_lesson_gets_a_branch_and_merging_it_approves_it() {
         .await;
     assert_eq!(forge.node.get(&path).await["status"], "merged");
     assert!(forge.artifacts().await.is_empty() && forge.pull().await);
+}
+
+#[tokio::test]
+async fn merging_a_branch_approves_its_lesson_while_another_change_waits() {
+    if !has_git() {
+        return;
+    }
+    let forge = Forge::open("review = \"manual\"", "fetch_seconds = 0").await;
+    let pushed = forge.teach(DATES).await;
+    mirrored(&forge.node, pushed["cid"].as_str().unwrap()).await;
+    forge.edit(&["-m", "More"], |text| {
+        text.replace("working_limit = ", "working_limit = 1")
+    });
+    assert!(!forge.pull().await);
+
+    let branch = format!("origin/{}", pushed["git_branch"].as_str().unwrap());
+    forge.ada(&["merge", "--quiet", "--no-ff", "--no-edit", &branch]);
+    forge.share();
+    assert!(!forge.pull().await);
+    forge.learns(DATES).await;
+    let held = forge.artifacts().await.remove(0);
+    assert_eq!(held["status"], "review");
+    let cid = held["cid"].as_str().unwrap();
+    let why = diagnosis(&forge.home).await;
+    assert!(why.contains(cid), "{why}");
+
+    forge.home.json(&["artifact", "approve", cid]).await;
+    until("the change to be adopted", async || {
+        let written = forge.pull().await.then_some(());
+        written.ok_or(json!(forge.audit("git_taken_in").await).to_string())
+    })
+    .await;
+    assert_eq!(forge.artifacts().await.len(), 1);
 }

@@ -1,6 +1,9 @@
 //! A member of an invited swarm that does not keep to the rules: it speaks the gate's protocol itself.
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    path::Path,
+    sync::{Arc, OnceLock},
+};
 
 use cid::Cid;
 use pagi_bootstrap::{Admittance, Claim, Invitation, JoinTicket, claim};
@@ -54,14 +57,7 @@ async fn a_member_lets_nobody_in_by_an_invitation_it_only_read_and_puts_nobody_o
     let once = invite(&["--uses", "1"]).await;
     homes[1].json(&["swarm", "join", &once]).await;
     let honest = homes[1].start().await;
-    until("the honest node to be in", async || {
-        let members = members(&founder).await;
-        match members.contains(&honest.ready.did) {
-            true => Ok(()),
-            false => Err(members),
-        }
-    })
-    .await;
+    listed(&founder, "the honest node to be in", &honest.ready.did).await;
 
     // The other holds a string of its own.
     let seed = [42; 32];
@@ -73,17 +69,9 @@ async fn a_member_lets_nobody_in_by_an_invitation_it_only_read_and_puts_nobody_o
     let network = founder.get("/swarm/members").await["network"].clone();
     let network = network.as_str().unwrap();
     let dir = tempfile::tempdir().unwrap();
-    let (swarm, mut inbound) = pagi_swarm::start(SwarmConfig {
-        secret_key: Zeroizing::new(seed),
-        data_dir: dir.path().to_owned(),
-        swarm: network.to_owned(),
-        listen: vec!["/ip4/127.0.0.1/tcp/0".into()],
-        bootstrap: vec![founder.ready.listen[0].clone()],
-        mdns: false,
-        limits: Default::default(),
-    })
-    .await
-    .unwrap();
+    let (swarm, mut inbound) = pagi_swarm::start(config(seed, dir.path(), network, &founder))
+        .await
+        .unwrap();
     // It answers nothing that the founder understands until it has something to say.
     let answer = Arc::new(OnceLock::<Vec<u8>>::new());
     let armed = answer.clone();
@@ -127,10 +115,7 @@ async fn a_member_lets_nobody_in_by_an_invitation_it_only_read_and_puts_nobody_o
         };
         Verified::sign(&me, admittance).unwrap().into_signed()
     };
-    let now = std::time::SystemTime::now()
-        .duration_since(std::time::UNIX_EPOCH)
-        .unwrap();
-    let now = u64::try_from(now.as_millis()).unwrap();
+    let now = now_ms();
     // The last one is its to give: once that was taken, the others were judged.
     let proof = vec![
         say(&stranger, &read, None, read.body.issued_ms),
@@ -141,13 +126,11 @@ async fn a_member_lets_nobody_in_by_an_invitation_it_only_read_and_puts_nobody_o
     let digest = String::new();
     let welcome = to_dag_cbor(&Answer::Welcome { proof, digest }).unwrap();
     answer.set(welcome).unwrap();
-    until("the word it may give to be taken", async || {
-        let members = members(&founder).await;
-        match members.contains(friend.as_str()) {
-            true => Ok(()),
-            false => Err(members),
-        }
-    })
+    listed(
+        &founder,
+        "the word it may give to be taken",
+        friend.as_str(),
+    )
     .await;
     for node in [&founder, &honest] {
         let members = members(node).await;
@@ -156,4 +139,35 @@ async fn a_member_lets_nobody_in_by_an_invitation_it_only_read_and_puts_nobody_o
     }
     answers.abort();
     swarm.shutdown().await;
+}
+
+/// Waits until `node` lists `did` as a member.
+async fn listed(node: &Node, what: &str, did: &str) {
+    until(what, async || {
+        let members = members(node).await;
+        match members.contains(did) {
+            true => Ok(()),
+            false => Err(members),
+        }
+    })
+    .await;
+}
+
+fn config(seed: [u8; 32], dir: &Path, network: &str, founder: &Node) -> SwarmConfig {
+    SwarmConfig {
+        secret_key: Zeroizing::new(seed),
+        data_dir: dir.to_owned(),
+        swarm: network.to_owned(),
+        listen: vec!["/ip4/127.0.0.1/tcp/0".into()],
+        bootstrap: vec![founder.ready.listen[0].clone()],
+        mdns: false,
+        limits: Default::default(),
+    }
+}
+
+fn now_ms() -> u64 {
+    let now = std::time::SystemTime::now()
+        .duration_since(std::time::UNIX_EPOCH)
+        .unwrap();
+    u64::try_from(now.as_millis()).unwrap()
 }

@@ -168,18 +168,7 @@ async fn a_node_that_did_no_work_gains_from_the_work_of_others_and_no_expectatio
     let second = homes[1].launch().bootstrap(&first).start().await;
     let idle = homes[2].launch().bootstrap(&first).start().await;
     let nodes = [&first, &second, &idle];
-    until("one MO", async || {
-        let mut seen = Vec::new();
-        for node in nodes {
-            seen.push(node.get("/mo").await["mo"].clone());
-        }
-        let here = nodes.iter().any(|node| seen[0] == node.ready.did.as_str());
-        match here && seen.iter().all(|mo| *mo == seen[0]) {
-            true => Ok(()),
-            false => Err(format!("{seen:?}")),
-        }
-    })
-    .await;
+    one_mo(nodes).await;
     let mut twins = Vec::new();
     for node in nodes {
         equip(node, &tools, &url).await;
@@ -199,24 +188,7 @@ async fn a_node_that_did_no_work_gains_from_the_work_of_others_and_no_expectatio
         }
     }
     assert!(shares.iter().all(|share| *share > 0), "{shares:?}");
-    until("every lesson to be judged and on all nodes", async || {
-        for (at, cid) in &lessons {
-            let one = nodes[*at].get(&format!("/artifacts/{cid}")).await;
-            if one["status"] != "merged" && one["status"] != "rejected" {
-                return Err(one.to_string());
-            }
-        }
-        let mut heads = Vec::new();
-        for node in nodes {
-            heads.push(node.get("/playbook").await["heads"].clone());
-        }
-        match heads.iter().all(|head| *head == heads[0]) && heads[0].as_array().unwrap().len() == 1
-        {
-            true => Ok(()),
-            false => Err(format!("{heads:?}")),
-        }
-    })
-    .await;
+    judged(nodes, &lessons).await;
 
     let everything = shared(&first).await + &shared(&second).await + &shared(&idle).await;
     assert!(everything.contains(" terms "), "nothing was learned");
@@ -248,4 +220,41 @@ async fn a_node_that_did_no_work_gains_from_the_work_of_others_and_no_expectatio
         "{before:?} then {:?}",
         after[1]
     );
+}
+
+async fn one_mo(nodes: [&Node; 3]) {
+    until("one MO", async || {
+        let mut seen = Vec::new();
+        for node in nodes {
+            seen.push(node.get("/mo").await["mo"].clone());
+        }
+        let here = nodes.iter().any(|node| seen[0] == node.ready.did.as_str());
+        match here && seen.iter().all(|mo| *mo == seen[0]) {
+            true => Ok(()),
+            false => Err(format!("{seen:?}")),
+        }
+    })
+    .await;
+}
+
+/// Each lesson is given as its author's place among `nodes` and its CID.
+async fn judged(nodes: [&Node; 3], lessons: &[(usize, String)]) {
+    until("every lesson to be judged and on all nodes", async || {
+        for (at, cid) in lessons {
+            let one = nodes[*at].get(&format!("/artifacts/{cid}")).await;
+            if one["status"] != "merged" && one["status"] != "rejected" {
+                return Err(one.to_string());
+            }
+        }
+        let mut heads = Vec::new();
+        for node in nodes {
+            heads.push(node.get("/playbook").await["heads"].clone());
+        }
+        match heads.iter().all(|head| *head == heads[0]) && heads[0].as_array().unwrap().len() == 1
+        {
+            true => Ok(()),
+            false => Err(format!("{heads:?}")),
+        }
+    })
+    .await;
 }

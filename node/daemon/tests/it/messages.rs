@@ -65,35 +65,7 @@ async fn a_private_message_crosses_the_swarm_and_only_its_recipient_sees_it() {
     knows(&second, &alice_did).await;
     knows(&third, &bob_did).await;
 
-    // By the command line, there and back, in one thread.
-    let sent = homes[0]
-        .json(&[
-            "msg", "send", "--twin", &alice, &bob_did, "the", "parcel", "is", "here",
-        ])
-        .await;
-    assert_eq!(sent["status"], "delivered", "{sent}");
-    let inbox = homes[1].json(&["msg", "inbox", "--unread"]).await;
-    assert_eq!(inbox.as_array().unwrap().len(), 1, "{inbox}");
-    let message = &inbox[0];
-    assert_eq!(message["from"], alice_did);
-    assert_eq!(message["body"]["content"], "the parcel is here");
-    let thread = message["thid"].as_str().unwrap();
-    let shown = homes[1].pagi(&["msg", "inbox", "--mark-read"]).await;
-    assert_eq!(shown.code, Some(0), "{shown:?}");
-    assert!(shown.stdout.contains("the parcel is here") && shown.stdout.contains("new"));
-    assert_eq!(
-        homes[1].json(&["msg", "inbox", "--unread"]).await,
-        json!([])
-    );
-    let answer = homes[1]
-        .json(&["msg", "send", "--thread", thread, &alice_did, "thank you"])
-        .await;
-    assert_eq!(answer["status"], "delivered", "{answer}");
-    let back = arrived(&first, &alice, 1).await;
-    assert_eq!(
-        (&back[0]["thid"], &back[0]["from"]),
-        (&json!(thread), &json!(bob_did))
-    );
+    there_and_back(&homes, &first, &alice, &alice_did, &bob_did).await;
 
     // A ping is answered by the node itself.
     let ping = json!({"to_did": bob_did, "msg_type": "https://didcomm.org/trust-ping/2.0/ping"});
@@ -151,6 +123,38 @@ async fn a_private_message_crosses_the_swarm_and_only_its_recipient_sees_it() {
         let refused = call(&first, "didcomm_get_inbox", &other, json!({"did": foreign})).await;
         assert_eq!(refused.status, 403, "{}", refused.text());
     }
+}
+
+/// By the command line, in one thread.
+async fn there_and_back(homes: &[Home], first: &Node, alice: &str, alice_did: &str, bob_did: &str) {
+    let sent = homes[0]
+        .json(&[
+            "msg", "send", "--twin", alice, bob_did, "the", "parcel", "is", "here",
+        ])
+        .await;
+    assert_eq!(sent["status"], "delivered", "{sent}");
+    let inbox = homes[1].json(&["msg", "inbox", "--unread"]).await;
+    assert_eq!(inbox.as_array().unwrap().len(), 1, "{inbox}");
+    let message = &inbox[0];
+    assert_eq!(message["from"], alice_did);
+    assert_eq!(message["body"]["content"], "the parcel is here");
+    let thread = message["thid"].as_str().unwrap();
+    let shown = homes[1].pagi(&["msg", "inbox", "--mark-read"]).await;
+    assert_eq!(shown.code, Some(0), "{shown:?}");
+    assert!(shown.stdout.contains("the parcel is here") && shown.stdout.contains("new"));
+    assert_eq!(
+        homes[1].json(&["msg", "inbox", "--unread"]).await,
+        json!([])
+    );
+    let answer = homes[1]
+        .json(&["msg", "send", "--thread", thread, alice_did, "thank you"])
+        .await;
+    assert_eq!(answer["status"], "delivered", "{answer}");
+    let back = arrived(first, alice, 1).await;
+    assert_eq!(
+        (&back[0]["thid"], &back[0]["from"]),
+        (&json!(thread), &json!(bob_did))
+    );
 }
 
 #[tokio::test]

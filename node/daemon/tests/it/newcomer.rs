@@ -84,41 +84,9 @@ async fn twins_of_others_are_found_by_what_they_are_and_remembered_when_they_are
     })
     .await;
 
-    // Who may not ask hears what would help; then a question is shown on its way, on stderr, and not
-    // with --json.
     let question = ["msg", "ask", bob.as_str(), "What is 12 * (3 + 4)?"];
-    let declined = homes[0].pagi(&question).await;
-    assert_eq!(declined.code, Some(1), "{declined:?}");
-    let allow = format!("pagi msg allow {alice}");
-    assert!(declined.stderr.contains(&allow), "{declined:?}");
-    homes[1].json(&["msg", "allow", &alice]).await;
-    let asked = homes[0].pagi(&question).await;
-    assert_eq!(asked.code, Some(0), "{asked:?}");
-    assert!(asked.stdout.contains("84"), "{asked:?}");
-    for told in [
-        "sending to ",
-        "delivered; waiting for the answer, up to 1 min",
-    ] {
-        assert!(asked.stderr.contains(told), "{told}: {asked:?}");
-    }
-    let asked = homes[0].pagi(&[&question[..], &["--json"]].concat()).await;
-    assert!(
-        asked.document()["reply"].to_string().contains("84"),
-        "{asked:?}"
-    );
-    assert_eq!(asked.stderr, "");
-
-    // Who waits in vain for an answer to a message hears that it was delivered, and that none came.
-    let hello = ["msg", "send", bob.as_str(), "hello", "--wait", "1"];
-    let sent = homes[0].pagi(&hello).await;
-    assert_eq!(sent.code, Some(1), "{sent:?}");
-    assert!(
-        sent.stdout.contains(&format!("delivered to {bob}"))
-            && sent.stderr.contains("no answer came in 1 s"),
-        "{sent:?}"
-    );
-    let sent = homes[0].pagi(&[&hello[..], &["--json"]].concat()).await;
-    assert_eq!(sent.document_of(1)["status"], "delivered", "{sent:?}");
+    declined_then_answered(&homes, &alice, question).await;
+    delivered_and_unanswered(&homes[0], &bob).await;
 
     // Its node goes: it is listed as away, over a restart of this one too.
     boxes(&first, 1).await;
@@ -152,6 +120,45 @@ async fn twins_of_others_are_found_by_what_they_are_and_remembered_when_they_are
     assert_eq!(homes[2].json(&["swarm", "twins"]).await, json!([]));
     let shown = homes[2].pagi(&["swarm", "twins"]).await;
     assert!(shown.stdout.contains("pagi twin create"), "{shown:?}");
+}
+
+/// Who may not ask hears what would help; then a question is shown on its way, on stderr, and not
+/// with --json.
+async fn declined_then_answered(homes: &[Home], alice: &str, question: [&str; 4]) {
+    let declined = homes[0].pagi(&question).await;
+    assert_eq!(declined.code, Some(1), "{declined:?}");
+    let allow = format!("pagi msg allow {alice}");
+    assert!(declined.stderr.contains(&allow), "{declined:?}");
+    homes[1].json(&["msg", "allow", alice]).await;
+    let asked = homes[0].pagi(&question).await;
+    assert_eq!(asked.code, Some(0), "{asked:?}");
+    assert!(asked.stdout.contains("84"), "{asked:?}");
+    for told in [
+        "sending to ",
+        "delivered; waiting for the answer, up to 1 min",
+    ] {
+        assert!(asked.stderr.contains(told), "{told}: {asked:?}");
+    }
+    let asked = homes[0].pagi(&[&question[..], &["--json"]].concat()).await;
+    assert!(
+        asked.document()["reply"].to_string().contains("84"),
+        "{asked:?}"
+    );
+    assert_eq!(asked.stderr, "");
+}
+
+/// Who waits in vain for an answer to a message hears that it was delivered, and that none came.
+async fn delivered_and_unanswered(home: &Home, bob: &str) {
+    let hello = ["msg", "send", bob, "hello", "--wait", "1"];
+    let sent = home.pagi(&hello).await;
+    assert_eq!(sent.code, Some(1), "{sent:?}");
+    assert!(
+        sent.stdout.contains(&format!("delivered to {bob}"))
+            && sent.stderr.contains("no answer came in 1 s"),
+        "{sent:?}"
+    );
+    let sent = home.pagi(&[&hello[..], &["--json"]].concat()).await;
+    assert_eq!(sent.document_of(1)["status"], "delivered", "{sent:?}");
 }
 
 #[tokio::test]

@@ -121,48 +121,8 @@ async fn requests_that_do_not_fit_change_nothing() {
     let before = state(&node, &twin_id).await;
     let http = &node.http;
     let memory = format!("/memory/{twin_id}");
-    let json_http = http.with("content-type", "application/json");
 
-    // Bodies.
-    let oversize = json!({"role": "user", "content": "x".repeat(1024 * 1024 + 1)});
-    http.post(&memory, &oversize)
-        .await
-        .problem(413, "too-large");
-    http.post(
-        "/twins",
-        &json!({"initial_state": {"x": "x".repeat(2 << 20)}}),
-    )
-    .await
-    .problem(413, "too-large");
-    let longest = json!({"role": "user", "content": "x".repeat(64 * 1024 + 1)});
-    http.post(&memory, &longest).await.problem(422, "invalid");
-    for malformed in [
-        "{",
-        "{\"role\": user}",
-        "\u{0}",
-        "{\"role\":\"user\",\"content\":\"a\"} x",
-    ] {
-        json_http
-            .send("POST", &memory, malformed)
-            .await
-            .problem(400, "malformed");
-    }
-    json_http
-        .send("POST", &memory, "")
-        .await
-        .problem(400, "malformed");
-    json_http
-        .send(
-            "POST",
-            &memory,
-            &b"{\"role\":\"user\",\"content\":\"\xff\"}"[..],
-        )
-        .await
-        .problem(400, "malformed");
-    let text = http.with("content-type", "text/plain");
-    text.send("POST", &memory, "{\"role\":\"user\",\"content\":\"a\"}")
-        .await
-        .problem(415, "unsupported-media-type");
+    bad_bodies(http, &memory).await;
 
     // Shapes and values.
     for (path, body) in [
@@ -243,6 +203,47 @@ async fn requests_that_do_not_fit_change_nothing() {
     same(&before, &state(&node, &twin_id).await);
 }
 
+async fn bad_bodies(http: &Http, memory: &str) {
+    let json_http = http.with("content-type", "application/json");
+    let oversize = json!({"role": "user", "content": "x".repeat(1024 * 1024 + 1)});
+    http.post(memory, &oversize).await.problem(413, "too-large");
+    http.post(
+        "/twins",
+        &json!({"initial_state": {"x": "x".repeat(2 << 20)}}),
+    )
+    .await
+    .problem(413, "too-large");
+    let longest = json!({"role": "user", "content": "x".repeat(64 * 1024 + 1)});
+    http.post(memory, &longest).await.problem(422, "invalid");
+    for malformed in [
+        "{",
+        "{\"role\": user}",
+        "\u{0}",
+        "{\"role\":\"user\",\"content\":\"a\"} x",
+    ] {
+        json_http
+            .send("POST", memory, malformed)
+            .await
+            .problem(400, "malformed");
+    }
+    json_http
+        .send("POST", memory, "")
+        .await
+        .problem(400, "malformed");
+    json_http
+        .send(
+            "POST",
+            memory,
+            &b"{\"role\":\"user\",\"content\":\"\xff\"}"[..],
+        )
+        .await
+        .problem(400, "malformed");
+    let text = http.with("content-type", "text/plain");
+    text.send("POST", memory, "{\"role\":\"user\",\"content\":\"a\"}")
+        .await
+        .problem(415, "unsupported-media-type");
+}
+
 #[tokio::test]
 async fn unknown_things_are_named_and_change_nothing() {
     let home = Home::new();
@@ -252,52 +253,7 @@ async fn unknown_things_are_named_and_change_nothing() {
     let before = state(&node, &twin_id).await;
     let http = &node.http;
 
-    for id in [
-        "nobody",
-        "00000000-0000-4000-8000-000000000000",
-        "%2e%2e%2fkeys",
-        "%00",
-    ] {
-        for path in ["/twins/", "/memory/", "/emotion/", "/tools/"] {
-            let problem = http
-                .get(&format!("{path}{id}"))
-                .await
-                .problem(404, "not-found");
-            assert!(
-                problem["detail"].as_str().unwrap().contains("twin"),
-                "{problem}"
-            );
-        }
-        http.get(&format!("/twins/{id}/did"))
-            .await
-            .problem(404, "not-found");
-        http.get(&format!("/memory/{id}/search?q=x"))
-            .await
-            .problem(404, "not-found");
-        for (path, body) in [
-            (
-                format!("/memory/{id}"),
-                json!({"role": "user", "content": "x"}),
-            ),
-            (
-                format!("/emotion/{id}"),
-                json!({"mood": "calm", "activation_level": 0.5}),
-            ),
-            (format!("/interact/{id}"), json!({"goal": "What is 1 + 1?"})),
-            (
-                format!("/tools/{id}/allow"),
-                json!({"name": "calculator", "allowed": false}),
-            ),
-        ] {
-            http.post(&path, &body).await.problem(404, "not-found");
-        }
-        let events = http.with("accept", "text/event-stream");
-        let goal = json!({"goal": "What is 1 + 1?"});
-        events
-            .post(&format!("/interact/{id}"), &goal)
-            .await
-            .problem(404, "not-found");
-    }
+    unknown_twins_in_paths(http).await;
     for (path, body) in [
         ("/build", json!({"twin_id": "nobody", "goal": "x"})),
         (
@@ -360,6 +316,55 @@ async fn unknown_things_are_named_and_change_nothing() {
     }
 
     same(&before, &state(&node, &twin_id).await);
+}
+
+async fn unknown_twins_in_paths(http: &Http) {
+    for id in [
+        "nobody",
+        "00000000-0000-4000-8000-000000000000",
+        "%2e%2e%2fkeys",
+        "%00",
+    ] {
+        for path in ["/twins/", "/memory/", "/emotion/", "/tools/"] {
+            let problem = http
+                .get(&format!("{path}{id}"))
+                .await
+                .problem(404, "not-found");
+            assert!(
+                problem["detail"].as_str().unwrap().contains("twin"),
+                "{problem}"
+            );
+        }
+        http.get(&format!("/twins/{id}/did"))
+            .await
+            .problem(404, "not-found");
+        http.get(&format!("/memory/{id}/search?q=x"))
+            .await
+            .problem(404, "not-found");
+        for (path, body) in [
+            (
+                format!("/memory/{id}"),
+                json!({"role": "user", "content": "x"}),
+            ),
+            (
+                format!("/emotion/{id}"),
+                json!({"mood": "calm", "activation_level": 0.5}),
+            ),
+            (format!("/interact/{id}"), json!({"goal": "What is 1 + 1?"})),
+            (
+                format!("/tools/{id}/allow"),
+                json!({"name": "calculator", "allowed": false}),
+            ),
+        ] {
+            http.post(&path, &body).await.problem(404, "not-found");
+        }
+        let events = http.with("accept", "text/event-stream");
+        let goal = json!({"goal": "What is 1 + 1?"});
+        events
+            .post(&format!("/interact/{id}"), &goal)
+            .await
+            .problem(404, "not-found");
+    }
 }
 
 #[tokio::test]

@@ -85,6 +85,55 @@ async fn a_friend_pins_within_a_quota_and_reaches_nothing_else() {
     assert!(!has_tool().await);
 }
 
+#[tokio::test]
+async fn a_friend_keeps_the_token_until_removed() {
+    let home = Home::new();
+    let node = home.start().await;
+    let befriend = async |quota: &str| {
+        let add = [
+            "ipfs",
+            "friend",
+            "add",
+            "anna",
+            "--listen=127.0.0.1:0",
+            quota,
+        ];
+        home.json(&add).await
+    };
+    let status = async |at: &Value, token: &Value| {
+        let address = at["endpoint"].as_str().unwrap().replace("http://", "");
+        let bearer = format!("Bearer {}", token.as_str().unwrap());
+        let http = Http::new(address.parse().unwrap()).with("authorization", &bearer);
+        http.get("/pins").await.status
+    };
+    let first = befriend("--quota=1MB").await;
+    let second = befriend("--quota=2MB").await;
+    assert!(second["token"].is_null(), "{second}");
+    assert_eq!(node.get("/storage").await["friends"][0]["quota"], 2_000_000);
+    assert_eq!(status(&second, &first["token"]).await, 200);
+
+    home.json(&["ipfs", "friend", "rm", "anna"]).await;
+    let third = befriend("--quota=1MB").await;
+    assert_eq!(status(&third, &first["token"]).await, 401);
+    assert_eq!(status(&third, &third["token"]).await, 200);
+}
+
+#[tokio::test]
+async fn a_token_in_place_of_its_file_is_not_shown() {
+    let home = Home::new();
+    let _node = home.start().await;
+    let add = [
+        "ipfs",
+        "remote",
+        "add",
+        "bob",
+        "http://127.0.0.1:9",
+        "pin_secret",
+    ];
+    let said = home.pagi(&add).await.complaint(2);
+    assert!(!said.contains("pin_secret"), "{said}");
+}
+
 /// Waits until the node counts two copies, its own among them.
 async fn two_copies(node: &Node) -> Value {
     until("two copies", async || {

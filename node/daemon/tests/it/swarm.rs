@@ -91,54 +91,8 @@ async fn three_nodes_learn_together_and_outlive_their_mo() {
     // Two of three speak for the swarm: an office of two need not be renewed for the third.
     let mo = agreed(&all, 2).await;
 
-    // Each knows the others' twins.
-    let twin_id = nodes[0].twin().await;
-    until("the twin of one node to be known on another", async || {
-        let swarm = nodes[1].get("/swarm").await;
-        let twins = swarm["twins"].as_array().unwrap();
-        let found = twins.iter().find(|twin| twin["twin_id"] == twin_id);
-        let there =
-            found.is_some_and(|twin| twin["node"] == nodes[0].ready.did && twin["local"] == false);
-        if there && swarm["nodes"].as_array().unwrap().len() == 3 {
-            Ok(())
-        } else {
-            Err(swarm.to_string())
-        }
-    })
-    .await;
-    let known = nodes[2].tool("list_known_twins", json!({})).await;
-    assert!(known["twins"].is_array(), "{known}");
-
-    // A goal on one node teaches all of them; another then needs fewer calls.
-    let (worker, other) = ((mo + 1) % 3, (mo + 2) % 3);
-    let (done, _) = learn(&nodes[worker], HEALTH, &all).await;
-    let again = nodes[other].ask(&nodes[other].twin().await, HEALTH).await;
-    assert_eq!(again["status"], "completed", "{again}");
-    assert!(again["case"].is_string(), "{again}");
-    assert!(
-        again["output"]
-            .as_str()
-            .unwrap()
-            .contains(|c: char| c.is_ascii_digit())
-    );
-    assert!(
-        tool_calls(&again).len() < tool_calls(&done).len(),
-        "{again}"
-    );
-    if let Some(artifact) = again["artifact_cid"].as_str() {
-        merged(&all, artifact).await;
-    }
-
-    // Two learn at the same time: neither lesson is lost.
-    let twins = [nodes[worker].twin().await, nodes[other].twin().await];
-    let (one, two) = tokio::join!(
-        nodes[worker].ask(&twins[0], SUM),
-        nodes[other].ask(&twins[1], "Which twins are known in the swarm?"),
-    );
-    for done in [&one, &two] {
-        assert_eq!(done["status"], "completed", "{done}");
-        merged(&all, done["artifact_cid"].as_str().expect("an artifact")).await;
-    }
+    twins_are_known_to_others(&nodes).await;
+    followers_teach_all(&nodes, mo).await;
 
     // The MO dies; on a busy machine it need not be the one of the beginning.
     let mo = agreed(&all, 2).await;
@@ -201,6 +155,59 @@ async fn three_nodes_learn_together_and_outlive_their_mo() {
     assert_eq!(leaving.terminate().await.code(), Some(0));
     let left: Vec<&Node> = nodes.iter().collect();
     agreed(&left, 2).await;
+}
+
+async fn twins_are_known_to_others(nodes: &[Node]) {
+    let twin_id = nodes[0].twin().await;
+    until("the twin of one node to be known on another", async || {
+        let swarm = nodes[1].get("/swarm").await;
+        let twins = swarm["twins"].as_array().unwrap();
+        let found = twins.iter().find(|twin| twin["twin_id"] == twin_id);
+        let there =
+            found.is_some_and(|twin| twin["node"] == nodes[0].ready.did && twin["local"] == false);
+        if there && swarm["nodes"].as_array().unwrap().len() == 3 {
+            Ok(())
+        } else {
+            Err(swarm.to_string())
+        }
+    })
+    .await;
+    let known = nodes[2].tool("list_known_twins", json!({})).await;
+    assert!(known["twins"].is_array(), "{known}");
+}
+
+async fn followers_teach_all(nodes: &[Node], mo: usize) {
+    let all: Vec<&Node> = nodes.iter().collect();
+    // A goal on one node teaches all of them; another then needs fewer calls.
+    let (worker, other) = ((mo + 1) % 3, (mo + 2) % 3);
+    let (done, _) = learn(&nodes[worker], HEALTH, &all).await;
+    let again = nodes[other].ask(&nodes[other].twin().await, HEALTH).await;
+    assert_eq!(again["status"], "completed", "{again}");
+    assert!(again["case"].is_string(), "{again}");
+    assert!(
+        again["output"]
+            .as_str()
+            .unwrap()
+            .contains(|c: char| c.is_ascii_digit())
+    );
+    assert!(
+        tool_calls(&again).len() < tool_calls(&done).len(),
+        "{again}"
+    );
+    if let Some(artifact) = again["artifact_cid"].as_str() {
+        merged(&all, artifact).await;
+    }
+
+    // Two learn at the same time: neither lesson is lost.
+    let twins = [nodes[worker].twin().await, nodes[other].twin().await];
+    let (one, two) = tokio::join!(
+        nodes[worker].ask(&twins[0], SUM),
+        nodes[other].ask(&twins[1], "Which twins are known in the swarm?"),
+    );
+    for done in [&one, &two] {
+        assert_eq!(done["status"], "completed", "{done}");
+        merged(&all, done["artifact_cid"].as_str().expect("an artifact")).await;
+    }
 }
 
 #[tokio::test]

@@ -26,6 +26,8 @@ const EMAIL: &str = "pagi@localhost";
 const MAX_LESSONS: usize = 256;
 /// Time for one call of `git`.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// Lines that are kept of what a failed `git` said.
+const REASON_LINES: usize = 6;
 /// Lock files that a killed `git` leaves. Only one job runs at a time, so they are stale.
 pub(super) const LOCKS: [&str; 5] = [
     "index.lock",
@@ -374,9 +376,7 @@ impl Copy {
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        let line = said.lines().rfind(|line| !line.trim().is_empty());
-        let said = line.unwrap_or("it gave no reason").to_owned();
+        let said = reason(&String::from_utf8_lossy(&output.stderr));
         Err(GitError::Git {
             what,
             said: without_password(&said, &self.remote),
@@ -388,6 +388,19 @@ impl Copy {
             path: path.to_owned(),
             cause,
         }
+    }
+}
+
+/// The end of what a failed `git` said, on one line. Its last line alone is often only advice.
+pub(super) fn reason(stderr: &str) -> String {
+    let lines: Vec<&str> = stderr
+        .lines()
+        .map(|line| line.trim_start_matches("remote:").trim())
+        .filter(|line| line.contains(char::is_alphanumeric) && !line.starts_with("hint:"))
+        .collect();
+    match lines.rchunks(REASON_LINES).next() {
+        Some(last) => last.join(" "),
+        None => "it gave no reason".to_owned(),
     }
 }
 

@@ -121,7 +121,12 @@ impl Worker {
         // One change at a time: the next one is measured from this one, if this one is adopted.
         if let Some(offer) = progress.offer.clone() {
             match self.fate(&offer, &now.state)? {
-                waits @ Verdict::Waits(_) => return Ok(Some((edits, waits))),
+                waits @ Verdict::Waits(_) => {
+                    if let Some(base) = &base {
+                        self.approve_meanwhile(base, tip, &now.state).await?;
+                    }
+                    return Ok(Some((edits, waits)));
+                }
                 Verdict::Refused(why) if is_same(&offer) => refusal = Some(why),
                 Verdict::Refused(_) => progress.offer = None,
                 Verdict::Adopted if is_same(&offer) => {
@@ -224,14 +229,36 @@ impl Worker {
         Ok(verdict)
     }
 
-    /// Gives a change to the hive, and returns the artifacts that bring it. Those of `lessons`, whose branches
-    /// were merged, are approved if they wait here; the rest is an artifact of the people who made `edits`.
-    async fn offer(
+    /// Approves the lessons merged after `base`: they do not depend on the change that waits.
+    async fn approve_meanwhile(
         &self,
-        mut delta: Delta,
+        base: &str,
+        tip: &str,
+        state: &State,
+    ) -> Result<(), GitError> {
+        let old = self.copy.find(base, PLAYBOOK).await?;
+        let old = self.document(old.as_ref()).await?.ok();
+        let file = self.copy.find(tip, PLAYBOOK).await?;
+        let edited = self.document(file.as_ref()).await?;
+        let wanted = edited.and_then(|edited| change::wanted(old.as_ref(), &edited, state));
+        // A refusal is told when that change has its turn.
+        let Ok(mut delta) = wanted else {
+            return Ok(());
+        };
+        let lessons = self.copy.lessons_between(base, tip).await?;
+        match self.approve(&mut delta, &lessons, state).await {
+            Ok(_) | Err(HiveError::Refused(_)) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Approves those of `lessons` that wait here and are whole in `delta`, takes them out of it, and returns
+    /// them.
+    async fn approve(
+        &self,
+        delta: &mut Delta,
         lessons: &[Cid],
-        edits: &Edits,
-        now: &Snapshot,
+        state: &State,
     ) -> Result<Vec<String>, HiveError> {
         let mut artifacts = Vec::new();
         for cid in lessons {
@@ -245,13 +272,26 @@ impl Worker {
                 record.status,
                 ArtifactStatus::Review | ArtifactStatus::Pending
             );
-            if waits && change::take_out(&mut delta, lesson.body().delta.clone(), &now.state) {
+            if waits && change::take_out(delta, lesson.body().delta.clone(), state) {
                 if record.status == ArtifactStatus::Review {
                     self.hive.review(*cid, Ok(())).await?;
                 }
                 artifacts.push(record.cid);
             }
         }
+        Ok(artifacts)
+    }
+
+    /// Gives a change to the hive, and returns the artifacts that bring it. Those of `lessons`, whose branches
+    /// were merged, are approved if they wait here; the rest is an artifact of the people who made `edits`.
+    async fn offer(
+        &self,
+        mut delta: Delta,
+        lessons: &[Cid],
+        edits: &Edits,
+        now: &Snapshot,
+    ) -> Result<Vec<String>, HiveError> {
+        let mut artifacts = self.approve(&mut delta, lessons, &now.state).await?;
         if delta.is_empty() {
             return Ok(artifacts);
         }

@@ -1,7 +1,7 @@
 use tokio::process::Command;
 
 use super::{
-    copy::{LOCKS, without_password},
+    copy::{LOCKS, reason, without_password},
     *,
 };
 
@@ -146,6 +146,16 @@ async fn links_in_the_repository_lead_nowhere_and_old_locks_hold_nothing_up() {
     ] {
         assert_eq!(git(&root.join("remote"), &["show", name]).await, text);
     }
+}
+
+#[test]
+fn the_reason_is_kept_and_banners_and_hints_are_not() {
+    let said = "remote: \nremote: =====\nremote: main is protected  \n\n\
+                error: failed to push\nhint: pull first\n";
+    assert_eq!(reason(said), "main is protected error: failed to push");
+    let long = reason(&("Welcome to the forge\n".repeat(100) + said));
+    assert!(long.len() < 200 && long.contains("protected"), "{long}");
+    assert!(!reason("\n").is_empty());
 }
 
 #[test]

@@ -9,15 +9,15 @@ use pagi_playbook::{Artifact, block};
 use pagi_store::{AuditRecord, EventFilter, Store};
 use serde_json::json;
 use tokio::{
-    sync::mpsc,
+    sync::{mpsc, watch},
     time::{Instant, sleep_until},
 };
 
 use super::{
-    FORGE, GitError, GitSection, Job, Lesson, change,
+    FORGE, GitError, GitSection, Job, Lesson, Problems, change,
     copy::{Copy, PLAYBOOK},
 };
-use crate::Hive;
+use crate::{Hive, library::Snapshot};
 
 /// A push that somebody was faster than is tried so often.
 const TRIES: usize = 3;
@@ -30,6 +30,7 @@ pub(super) struct Worker {
     pub(super) copy: Copy,
     pub(super) store: Store,
     pub(super) hive: Hive,
+    pub(super) report: watch::Sender<Problems>,
 }
 
 impl Worker {
@@ -54,7 +55,7 @@ impl Worker {
                     None => return,
                 },
                 () = sleep_until(next_look), if section.fetch_seconds > 0 => {
-                    let problem = self.take_in().await.err().map(|error| error.to_string());
+                    let problem = self.look().await.err().map(|error| error.to_string());
                     if let Some(error) = problem.as_ref().filter(|_| problem != warned) {
                         tracing::warn!(%error, "the Git repository is not taken in");
                     }
@@ -70,26 +71,48 @@ impl Worker {
     }
 
     async fn work(&self, job: Job) {
-        let (subject, branch, done) = match &job {
-            Job::Playbook(head) => (head, &self.copy.branch, self.put_playbook().await),
-            Job::Lesson(lesson) => {
-                let done = self.put_lesson(lesson).await;
-                (&lesson.merged.artifact, &lesson.branch, done)
+        match job {
+            Job::Playbook(head, reply) => {
+                let done = self.put_playbook().await;
+                self.record(&head, &self.copy.branch, &done).await;
+                let _ = reply.send(done);
             }
+            Job::Lesson(lesson) => {
+                let done = self.wrote(self.put_lesson(&lesson).await);
+                self.record(&lesson.merged.artifact, &lesson.branch, &done)
+                    .await;
+            }
+        }
+    }
+
+    /// Takes the main branch in, and notes how that went.
+    async fn look(&self) -> Result<Snapshot, GitError> {
+        let taken = self.take_in().await;
+        let problem = taken.as_ref().err().map(ToString::to_string);
+        self.report.send_modify(|last| last.reading = problem);
+        taken
+    }
+
+    /// Notes how a write went.
+    fn wrote(&self, done: Result<(), GitError>) -> Result<(), GitError> {
+        let problem = match &done {
+            Ok(()) | Err(GitError::NothingNew) => None,
+            Err(error) => Some(error.to_string()),
         };
-        self.record(subject, branch, &done).await;
+        self.report.send_modify(|last| last.writing = problem);
+        done
     }
 
     async fn put_playbook(&self) -> Result<(), GitError> {
         let mut last = Ok(());
         for _ in 0..TRIES {
-            let now = self.take_in().await?;
+            let now = self.look().await?;
             last = self.copy.put_playbook(now.head, &now.state.to_toml()).await;
             if last.is_ok() {
                 break;
             }
         }
-        last
+        self.wrote(last)
     }
 
     async fn put_lesson(&self, lesson: &Lesson) -> Result<(), GitError> {
@@ -135,7 +158,7 @@ impl Worker {
             let artifact = block::open::<Artifact>(&cid, &record.bytes).ok();
             if let Some(artifact) = artifact.filter(|artifact| teaches(artifact.body())) {
                 let lesson = Lesson::new(cid, &artifact);
-                match self.put_lesson(&lesson).await {
+                match self.wrote(self.put_lesson(&lesson).await) {
                     Ok(()) => self.record(&cid, &lesson.branch, &Ok(())).await,
                     Err(GitError::NothingNew) => {}
                     Err(error) => return Err(error),

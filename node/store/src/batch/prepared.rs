@@ -207,67 +207,30 @@ impl Op {
     }
 
     pub(super) fn prepare(self) -> Result<PreparedOp, StoreError> {
-        fn put<T: Serialize>(
-            table: ByName,
-            key: impl Into<String>,
-            value: &T,
-        ) -> Result<PreparedOp, StoreError> {
-            let bytes = table.json(value)?;
-            Ok(PreparedOp::Put {
-                table,
-                key: key.into(),
-                bytes,
-            })
-        }
         match self {
             Self::Twin(twin) => put(TWINS, &twin.twin_id, &twin),
-            Self::Emotion { twin_id, record } => {
-                if !(record.activation_level.is_finite() && record.valence.is_finite()) {
-                    let reason = "activation_level and valence must be finite".to_owned();
-                    return Err(StoreError::Invalid {
-                        table: EMOTION.name,
-                        reason,
-                    });
-                }
-                put(EMOTION, twin_id, &record)
-            }
+            Self::Emotion { twin_id, record } => put_emotion(twin_id, &record),
             Self::Tool(tool) => put(TOOLS, &tool.name, &tool),
             Self::Setting { key, value } => put(SETTINGS, key, &value),
             Self::Heads(cids) => put(NODE, HEADS, &cids),
             Self::Peers(multiaddrs) => put(NODE, PEERS, &multiaddrs),
-            Self::Revision { cid, bytes } => {
-                let bytes = REVISIONS.raw(&bytes)?;
-                Ok(PreparedOp::Put {
-                    table: REVISIONS,
-                    key: cid,
-                    bytes,
-                })
-            }
+            Self::Revision { cid, bytes } => Ok(PreparedOp::Put {
+                table: REVISIONS,
+                key: cid,
+                bytes: REVISIONS.raw(&bytes)?,
+            }),
             Self::Task(change) => tasks::prepare(&change),
             Self::RemoveTool(name) => Ok(PreparedOp::RemoveTool(name)),
             Self::Allow {
                 twin_id,
                 tool,
                 allowed,
-            } => {
-                let bytes = GRANTS.json(&allowed)?;
-                Ok(PreparedOp::Grant {
-                    twin_id,
-                    tool,
-                    bytes,
-                })
-            }
-            Self::Memory(entry) => {
-                let stored = StoredMemory {
-                    id: entry.id.clone(),
-                    role: entry.role,
-                    content: entry.content.clone(),
-                    ts: entry.ts.clone(),
-                    is_goal: entry.is_goal,
-                };
-                let bytes = MEMORY.json(&stored)?;
-                Ok(PreparedOp::Memory { entry, bytes })
-            }
+            } => Ok(PreparedOp::Grant {
+                twin_id,
+                tool,
+                bytes: GRANTS.json(&allowed)?,
+            }),
+            Self::Memory(entry) => prepare_memory(entry),
             Self::Revoke(tool) => Ok(PreparedOp::Revoke(tool)),
             Self::Receive {
                 message,
@@ -302,35 +265,16 @@ impl Op {
             }),
             Self::Document { name, value } => put(DOCUMENTS, name, &value),
             Self::DocumentGone(name) => Ok(PreparedOp::DocumentGone(name)),
-            Self::Event(event) => {
-                let bytes = EVENTS.json(&event)?;
-                Ok(PreparedOp::Event {
-                    event: Box::new(event),
-                    bytes,
-                })
-            }
+            Self::Event(event) => Ok(PreparedOp::Event {
+                bytes: EVENTS.json(&event)?,
+                event: Box::new(event),
+            }),
             Self::Audit(mut audit) => {
                 audit.seq = 0;
                 let bytes = AUDIT.json(&audit)?;
                 Ok(PreparedOp::Audit { bytes })
             }
-            Self::Artifact(artifact) => {
-                let stored = StoredArtifact {
-                    author: artifact.author,
-                    twin_id: artifact.twin_id,
-                    status: ArtifactState {
-                        status: artifact.status,
-                        reason: artifact.reason,
-                    },
-                    base: artifact.base,
-                    ts: artifact.ts,
-                };
-                Ok(PreparedOp::Artifact {
-                    cid: artifact.cid,
-                    bytes: ARTIFACTS.json(&stored)?,
-                    block: ARTIFACT_BLOCKS.raw(&artifact.bytes)?,
-                })
-            }
+            Self::Artifact(artifact) => prepare_artifact(artifact),
             Self::Log(op) => Ok(PreparedOp::Log(op.prepare()?)),
             Self::Journal { swarm, entry } => Ok(PreparedOp::Journal {
                 bytes: JOURNAL.json(&entry)?,
@@ -348,6 +292,60 @@ impl Op {
             }),
         }
     }
+}
+
+fn put<T: Serialize>(
+    table: ByName,
+    key: impl Into<String>,
+    value: &T,
+) -> Result<PreparedOp, StoreError> {
+    let bytes = table.json(value)?;
+    Ok(PreparedOp::Put {
+        table,
+        key: key.into(),
+        bytes,
+    })
+}
+
+fn put_emotion(twin_id: String, record: &EmotionRecord) -> Result<PreparedOp, StoreError> {
+    if !(record.activation_level.is_finite() && record.valence.is_finite()) {
+        let reason = "activation_level and valence must be finite".to_owned();
+        return Err(StoreError::Invalid {
+            table: EMOTION.name,
+            reason,
+        });
+    }
+    put(EMOTION, twin_id, record)
+}
+
+fn prepare_memory(entry: MemoryEntry) -> Result<PreparedOp, StoreError> {
+    let stored = StoredMemory {
+        id: entry.id.clone(),
+        role: entry.role,
+        content: entry.content.clone(),
+        ts: entry.ts.clone(),
+        is_goal: entry.is_goal,
+    };
+    let bytes = MEMORY.json(&stored)?;
+    Ok(PreparedOp::Memory { entry, bytes })
+}
+
+fn prepare_artifact(artifact: ArtifactRecord) -> Result<PreparedOp, StoreError> {
+    let stored = StoredArtifact {
+        author: artifact.author,
+        twin_id: artifact.twin_id,
+        status: ArtifactState {
+            status: artifact.status,
+            reason: artifact.reason,
+        },
+        base: artifact.base,
+        ts: artifact.ts,
+    };
+    Ok(PreparedOp::Artifact {
+        cid: artifact.cid,
+        bytes: ARTIFACTS.json(&stored)?,
+        block: ARTIFACT_BLOCKS.raw(&artifact.bytes)?,
+    })
 }
 
 /// A memory entry without what its key says.

@@ -23,6 +23,7 @@ mod attack;
 mod attacker;
 
 use std::collections::{HashMap, HashSet};
+use std::path::Path;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -119,60 +120,7 @@ type Heard = Arc<Mutex<HashMap<usize, HashSet<Vec<u8>>>>>;
 async fn defend(options: Options) -> Value {
     let dir = tempfile::tempdir().unwrap();
     let heard: Heard = Arc::default();
-    let mut swarms: Vec<Swarm> = Vec::new();
-    let mut bootstrap = Vec::new();
-    for n in 0..options.honest {
-        let mut config = SwarmConfig::new(seed(n), dir.path().join(n.to_string()));
-        config.listen = vec!["/ip4/127.0.0.1/tcp/0".into()];
-        config.bootstrap = bootstrap.clone();
-        config.limits.spare_loopback = false;
-        // All honest ones share one address here.
-        config.limits.max_connections_per_ip = 64;
-        // What is replayed is to get past gossipsub's own memory.
-        config.limits.duplicate_seconds = 5;
-        let (swarm, mut inbound) = start(config).await.unwrap();
-        swarm.subscribe(TOPIC).await.unwrap();
-        bootstrap.push(swarm.listen_addrs().await.unwrap().remove(0));
-        let heard = Arc::clone(&heard);
-        tokio::spawn(async move {
-            while let Some(message) = inbound.gossip.recv().await {
-                // Like the coordination messages of a node, these say who wrote them.
-                let honest = message.data.starts_with(b"honest ");
-                if honest && author(&message.data).as_deref() == Some(&message.author_peer) {
-                    heard
-                        .lock()
-                        .unwrap()
-                        .entry(n)
-                        .or_default()
-                        .insert(message.data.clone());
-                    message.verdict.accept();
-                } else if message.data.starts_with(b"spam ") {
-                    // As an application that cannot tell spam from other messages would.
-                    message.verdict.accept();
-                } else {
-                    message.verdict.reject();
-                }
-            }
-        });
-        tokio::spawn(async move {
-            while let Some(request) = inbound.requests.recv().await {
-                request.reply.send(request.data);
-            }
-        });
-        swarms.push(swarm);
-    }
-    let meshed = Instant::now() + Duration::from_secs(60);
-    for swarm in &swarms {
-        while (swarm.stats().connected as usize) < options.honest - 1 {
-            assert!(Instant::now() < meshed, "the honest nodes did not meet");
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    }
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    for (n, swarm) in swarms.iter().enumerate() {
-        let identity = SigningIdentity::from_seed(&seed(n));
-        swarm.announce(&identity).await.unwrap();
-    }
+    let (swarms, bootstrap) = honest_nodes(options.honest, dir.path(), &heard).await;
     let memory = rss_mib();
     let mut attackers = attackers(&options, &bootstrap);
     let (mut most, mut sent) = (memory, 0u64);
@@ -241,6 +189,65 @@ async fn defend(options: Options) -> Value {
         }),
     )
     .await
+}
+
+/// The nodes and their addresses, once they are meshed and announced in the DHT.
+async fn honest_nodes(count: usize, dir: &Path, heard: &Heard) -> (Vec<Swarm>, Vec<String>) {
+    let mut swarms: Vec<Swarm> = Vec::new();
+    let mut bootstrap = Vec::new();
+    for n in 0..count {
+        let mut config = SwarmConfig::new(seed(n), dir.join(n.to_string()));
+        config.listen = vec!["/ip4/127.0.0.1/tcp/0".into()];
+        config.bootstrap = bootstrap.clone();
+        config.limits.spare_loopback = false;
+        // All honest ones share one address here.
+        config.limits.max_connections_per_ip = 64;
+        // What is replayed is to get past gossipsub's own memory.
+        config.limits.duplicate_seconds = 5;
+        let (swarm, mut inbound) = start(config).await.unwrap();
+        swarm.subscribe(TOPIC).await.unwrap();
+        bootstrap.push(swarm.listen_addrs().await.unwrap().remove(0));
+        let heard = Arc::clone(heard);
+        tokio::spawn(async move {
+            while let Some(message) = inbound.gossip.recv().await {
+                // Like the coordination messages of a node, these say who wrote them.
+                let honest = message.data.starts_with(b"honest ");
+                if honest && author(&message.data).as_deref() == Some(&message.author_peer) {
+                    heard
+                        .lock()
+                        .unwrap()
+                        .entry(n)
+                        .or_default()
+                        .insert(message.data.clone());
+                    message.verdict.accept();
+                } else if message.data.starts_with(b"spam ") {
+                    // As an application that cannot tell spam from other messages would.
+                    message.verdict.accept();
+                } else {
+                    message.verdict.reject();
+                }
+            }
+        });
+        tokio::spawn(async move {
+            while let Some(request) = inbound.requests.recv().await {
+                request.reply.send(request.data);
+            }
+        });
+        swarms.push(swarm);
+    }
+    let meshed = Instant::now() + Duration::from_secs(60);
+    for swarm in &swarms {
+        while (swarm.stats().connected as usize) < count - 1 {
+            assert!(Instant::now() < meshed, "the honest nodes did not meet");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    for (n, swarm) in swarms.iter().enumerate() {
+        let identity = SigningIdentity::from_seed(&seed(n));
+        swarm.announce(&identity).await.unwrap();
+    }
+    (swarms, bootstrap)
 }
 
 fn attackers(options: &Options, victims: &[String]) -> tokio::process::Child {

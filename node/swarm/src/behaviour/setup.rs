@@ -53,31 +53,10 @@ use crate::{
 impl NodeBehaviour {
     /// Builds the behaviour; must run inside a tokio runtime.
     pub(crate) fn new(keypair: &Keypair, setup: Setup) -> io::Result<(Self, Ends)> {
-        let Setup {
-            names,
-            limits,
-            counters,
-            commands,
-            reach,
-            announce,
-            resolver,
-            gated,
-            blocks_dir,
-            public,
-        } = setup;
         let local = keypair.public().to_peer_id();
-        let topics = Known::new(Arc::clone(&counters));
-        let blocks = bitswap::Behaviour::new(
-            blocks_dir,
-            limits.max_wants_per_peer,
-            gated,
-            Arc::clone(&counters),
-        );
-        let known = topics.clone();
-        let mut net = Net::new(keypair, &names, &limits, &reach, gated, known, blocks)?;
-        if let Some(swarm) = &public {
-            net.public = Some(public::behaviour(local, swarm)).into();
-        }
+        let topics = Known::new(Arc::clone(&setup.counters));
+        let net = protocols(keypair, &setup, topics.clone())?;
+        let limits = setup.limits;
         let now = Instant::now();
         let own_rate = limits.gossip_rate.map(below);
         let own_rate = own_rate.map(|rate| (rate, Bucket::new(rate, now)));
@@ -102,10 +81,10 @@ impl NodeBehaviour {
             net,
             topics,
             local,
-            names,
+            names: setup.names,
             limits,
-            counters,
-            commands,
+            counters: setup.counters,
+            commands: setup.commands,
             publishes,
             urgent,
             feedback,
@@ -124,17 +103,17 @@ impl NodeBehaviour {
             provided,
             recorded,
             announcer: Announcer::new(),
-            public: Public::new(&public.unwrap_or_default()),
+            public: Public::new(&setup.public.unwrap_or_default()),
             peers: HashMap::new(),
             admission,
-            gate: Gate::new(gated),
+            gate: Gate::new(setup.gated),
             limiter,
             own_rate,
             far_peers: false,
             memory_short: None,
-            nat: Nat::new(reach, announce),
+            nat: Nat::new(setup.reach, setup.announce),
             dialer,
-            resolver,
+            resolver: setup.resolver,
             resolved,
             resolved_sender,
             dialling: HashMap::new(),
@@ -153,15 +132,30 @@ impl NodeBehaviour {
             requests,
             peers,
         };
-        Ok((
-            behaviour,
-            Ends {
-                publishes: publishes_sender,
-                urgent: urgent_sender,
-                inbound,
-            },
-        ))
+        let ends = Ends {
+            publishes: publishes_sender,
+            urgent: urgent_sender,
+            inbound,
+        };
+        Ok((behaviour, ends))
     }
+}
+
+/// The swarm's protocols, and the public DHT where the node is in it.
+fn protocols(keypair: &Keypair, setup: &Setup, known: Known) -> io::Result<Net> {
+    let (names, limits, gated) = (&setup.names, &setup.limits, setup.gated);
+    let blocks = bitswap::Behaviour::new(
+        setup.blocks_dir.clone(),
+        limits.max_wants_per_peer,
+        gated,
+        Arc::clone(&setup.counters),
+    );
+    let mut net = Net::new(keypair, names, limits, &setup.reach, gated, known, blocks)?;
+    if let Some(swarm) = &setup.public {
+        let local = keypair.public().to_peer_id();
+        net.public = Some(public::behaviour(local, swarm)).into();
+    }
+    Ok(net)
 }
 
 impl Net {

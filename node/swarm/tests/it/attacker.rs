@@ -106,22 +106,7 @@ impl Attacker {
             })
             .build();
         let mut control = swarm.behaviour().streams.new_control();
-        // A peer that takes no gossip is none to gossipsub, which then closes its ears to it as well; and
-        // so it is with bitswap.
-        let mut heard = futures::stream::select(
-            control.accept(StreamProtocol::new(GOSSIP))?,
-            control.accept(StreamProtocol::new(BITSWAP))?,
-        );
-        let listener = tokio::spawn(async move {
-            let mut streams = JoinSet::new();
-            while let Some((_, mut stream)) = heard.next().await {
-                streams.spawn(async move {
-                    let mut sink = futures::io::sink();
-                    let _ = futures::io::copy(&mut stream, &mut sink).await;
-                });
-            }
-        });
-        let mut tasks = vec![listener];
+        let mut tasks = vec![discard_input(&mut control)?];
         if let Some(answers) = answers {
             // A place of its own, so that it is worth asking.
             swarm.add_external_address(format!("/ip4/{from}/tcp/1").parse()?);
@@ -225,6 +210,25 @@ impl Attacker {
     pub fn signed(&self, topic: &str, data: &[u8], number: u64) -> Vec<u8> {
         signed(&self.key, &self.peer.to_bytes(), topic, data, number)
     }
+}
+
+/// A peer that takes no gossip is none to gossipsub, which then closes its ears to it as well; and so it
+/// is with bitswap.
+fn discard_input(control: &mut libp2p_stream::Control) -> Result<JoinHandle<()>, Refused> {
+    let mut heard = futures::stream::select(
+        control.accept(StreamProtocol::new(GOSSIP))?,
+        control.accept(StreamProtocol::new(BITSWAP))?,
+    );
+    let listener = tokio::spawn(async move {
+        let mut streams = JoinSet::new();
+        while let Some((_, mut stream)) = heard.next().await {
+            streams.spawn(async move {
+                let mut sink = futures::io::sink();
+                let _ = futures::io::copy(&mut stream, &mut sink).await;
+            });
+        }
+    });
+    Ok(listener)
 }
 
 impl Drop for Attacker {

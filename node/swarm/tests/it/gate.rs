@@ -46,19 +46,7 @@ async fn a_stranger_hears_nothing_says_nothing_and_gets_no_block() {
     })
     .await;
 
-    // The stranger may ask, so that it can show what it has.
-    let ask = {
-        let (swarm, to) = (stranger.swarm.clone(), founder.id());
-        tokio::spawn(async move {
-            swarm
-                .request(&to, b"let me in".to_vec(), Duration::from_secs(30))
-                .await
-        })
-    };
-    let request = founder.inbound.requests.recv().await.unwrap();
-    assert_eq!(request.peer_id, stranger.id());
-    request.reply.send(b"no".to_vec());
-    assert_eq!(ask.await.unwrap().unwrap(), b"no");
+    may_ask(&mut founder, &stranger).await;
 
     // Nor does the DHT know anything for it, while it does for the member.
     let identity = SigningIdentity::from_seed(&[77; 32]);
@@ -128,13 +116,33 @@ async fn a_stranger_hears_nothing_says_nothing_and_gets_no_block() {
     let welcome = stranger.message().await;
     assert!(welcome.data.starts_with(b"welcome"));
     welcome.verdict.accept();
+    put_out(&founder, &stranger).await;
+}
+
+/// The stranger may ask, so that it can show what it has.
+async fn may_ask(founder: &mut Node, stranger: &Node) {
+    let ask = {
+        let (swarm, to) = (stranger.swarm.clone(), founder.id());
+        tokio::spawn(async move {
+            swarm
+                .request(&to, b"let me in".to_vec(), Duration::from_secs(30))
+                .await
+        })
+    };
+    let request = founder.inbound.requests.recv().await.unwrap();
+    assert_eq!(request.peer_id, stranger.id());
+    request.reply.send(b"no".to_vec());
+    assert_eq!(ask.await.unwrap().unwrap(), b"no");
+}
+
+async fn put_out(founder: &Node, stranger: &Node) {
     founder
         .swarm
         .ban_peer(&stranger.id(), Some(Duration::from_secs(3600)), "")
         .await
         .unwrap();
     until("the banned peer to be gone", || async {
-        founder.peer(&stranger).await.is_none()
+        founder.peer(stranger).await.is_none()
     })
     .await;
 }

@@ -177,18 +177,7 @@ impl Mind {
             self.heed_receipt(twin_id, &unpacked.message.body).await?;
             return Ok(taken);
         }
-        let verdict = self.judge_text(text_of(&unpacked.message)).await?;
-        if let Verdict::Refused(refusal) = verdict {
-            let response = refusal.response.clone();
-            self.refused(
-                twin,
-                from.unwrap_or("anonymous"),
-                Direction::Incoming,
-                refusal,
-            )
-            .await?;
-            return Err(ReceiveError::Refused(response));
-        }
+        self.screen_incoming(twin, &unpacked.message).await?;
         let address = match sender {
             Some(sender) => self.answer_address(sender, known).await,
             None => None,
@@ -208,25 +197,7 @@ impl Mind {
         if let Some(outgoing) = answer.outgoing {
             batch = batch.outgoing(outgoing);
         }
-        if !known && !self.throttle(|throttle| throttle.admit_new(from, now_ms)) {
-            return Err(ReceiveError::Full);
-        }
-        let written = self.store().write(batch).await;
-        if !known && written.is_err() {
-            self.throttle(|throttle| throttle.not_stored(from));
-        }
-        let stored = match written {
-            Ok(outcome) => outcome.messages,
-            Err(StoreError::Duplicate { .. }) => return Err(ReceiveError::Replayed),
-            Err(StoreError::Stale { .. }) => {
-                return Err(ReceiveError::Malformed("e.m.req.time".into()));
-            }
-            Err(StoreError::Full { table: "inbox", .. }) => return Err(ReceiveError::Full),
-            Err(StoreError::Invalid { .. }) => {
-                return Err(ReceiveError::Malformed("e.m.msg".into()));
-            }
-            Err(error) => return Err(TwinError::from(error).into()),
-        };
+        let stored = self.store_received(batch, from, known, now_ms).await?;
         if answers {
             self.inner.outbox.notify_one();
         }
@@ -236,6 +207,47 @@ impl Mind {
             }
         }
         Ok(taken)
+    }
+
+    /// Fails, and leaves a record, where the ethics gate refuses what a message says.
+    async fn screen_incoming(
+        &self,
+        twin: &TwinRecord,
+        message: &Message,
+    ) -> Result<(), ReceiveError> {
+        let Verdict::Refused(refusal) = self.judge_text(text_of(message)).await? else {
+            return Ok(());
+        };
+        let from = message.from.as_ref().map_or("anonymous", AnyDid::as_str);
+        let response = refusal.response.clone();
+        self.refused(twin, from, Direction::Incoming, refusal)
+            .await?;
+        Err(ReceiveError::Refused(response))
+    }
+
+    /// Writes a received message; a stranger's counts against the quota only if it is stored.
+    async fn store_received(
+        &self,
+        batch: Batch,
+        from: Option<&str>,
+        known: bool,
+        now_ms: u64,
+    ) -> Result<Vec<InboxMessage>, ReceiveError> {
+        if !known && !self.throttle(|throttle| throttle.admit_new(from, now_ms)) {
+            return Err(ReceiveError::Full);
+        }
+        let written = self.store().write(batch).await;
+        if !known && written.is_err() {
+            self.throttle(|throttle| throttle.not_stored(from));
+        }
+        match written {
+            Ok(outcome) => Ok(outcome.messages),
+            Err(StoreError::Duplicate { .. }) => Err(ReceiveError::Replayed),
+            Err(StoreError::Stale { .. }) => Err(ReceiveError::Malformed("e.m.req.time".into())),
+            Err(StoreError::Full { table: "inbox", .. }) => Err(ReceiveError::Full),
+            Err(StoreError::Invalid { .. }) => Err(ReceiveError::Malformed("e.m.msg".into())),
+            Err(error) => Err(TwinError::from(error).into()),
+        }
     }
 
     /// The message in an envelope for a twin, and what its protocol makes of it.

@@ -58,12 +58,9 @@ pub fn judge(goal: &str, condition: Option<&Condition>, calls: &[Call]) -> Judge
     let mut judged = judged.unwrap_or_else(|| describe(goal, calls));
     if judged.contributed.is_empty() {
         judged.reached = false;
-        if let [
-            Call {
-                result: Err(failure),
-                ..
-            },
-        ] = calls
+        let mut answering = calls.iter().filter(|call| call.answers);
+        if let (Some(only), None) = (answering.next(), answering.next())
+            && let Err(failure) = &only.result
             && failure.kind == "denied"
         {
             judged.output = format!("Not done: {}.", failure.message);

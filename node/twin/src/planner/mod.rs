@@ -9,6 +9,7 @@ pub mod condition;
 mod conditional;
 pub mod coverage;
 mod draft;
+mod explore;
 mod expression;
 pub mod filling;
 mod meant;
@@ -26,6 +27,7 @@ use pagi_playbook::{Case, CaseStep, Fill, State};
 use serde_json::Value;
 
 use self::{
+    explore::explore,
     filling::{NoSource, choose, fill},
     ordered::{Says, says},
     parts::parts,
@@ -52,8 +54,6 @@ const SUGGEST: f64 = 0.2;
 const COVERAGE: f64 = 0.3;
 /// Further tools are tried if they score this part of the best.
 const EXPLORE: f64 = 0.5;
-/// At most so many tools are tried for one goal.
-const MAX_TOOLS: usize = 3;
 /// The tool that looks into the twin's memory.
 pub(crate) const RECALL: &str = "recall";
 /// The tool that keeps a text.
@@ -182,6 +182,14 @@ fn by_what_is_known(
         drafted.plan.missing.push(NOTHING_KEPT.to_owned());
         return true;
     }
+    if let Some(step) = handed_over(goal, slots, knowledge.tools)
+        && let Ok(parameters) = fill(&step, slots)
+    {
+        drafted.by = By::Meaning;
+        let why = "the goal names the tool and gives it a text".to_owned();
+        drafted.push(step, parameters, why, 1.0, true);
+        return true;
+    }
     if let Some(step) = of_notes(goal, slots, knowledge)
         && let Ok(parameters) = fill(&step, slots)
     {
@@ -211,6 +219,36 @@ fn by_what_is_known(
         drafted.push(step.clone(), parameters, why, similarity, true);
     }
     true
+}
+
+/// The call for a goal that is a tool's name and a text, as in `Ask bob "What is 2 + 2?"`. What the text is about
+/// does not matter.
+fn handed_over(goal: &str, slots: &Slots, tools: &[ToolInfo]) -> Option<CaseStep> {
+    let (head, text) = goal.split_at(goal.find([':', '"', '\u{201c}'])?);
+    let slot = if text.starts_with(':') {
+        "after"
+    } else {
+        "quoted"
+    };
+    let given = slots.first(slot)?.as_str()?;
+    let (_, behind) = text.split_once(given)?;
+    let name = head
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join("_")
+        .to_lowercase();
+    let is_whole = name.contains('_') && !behind.contains(char::is_alphanumeric);
+    let tool = tools.iter().find(|tool| is_whole && tool.name == name)?;
+    let [Value::String(needed)] = tool.parameters["required"].as_array()?.as_slice() else {
+        return None;
+    };
+    let mut parameters = choose(tool, slots, head).ok()?;
+    parameters.insert(needed.clone(), Fill::Slot(slot.to_owned()));
+    let takes_text = tool.parameters["properties"][needed]["type"] == "string";
+    takes_text.then_some(CaseStep {
+        tool: name,
+        parameters,
+    })
 }
 
 /// The call for a goal that tells a text to keep or asks for what was kept: it is what it is, whatever was
@@ -261,12 +299,6 @@ fn able<'a>(goal: &str, slots: &Slots, tools: &'a [ToolInfo]) -> BTreeSet<&'a st
 
 const CANNOT_FORGET: &str = "a goal does not erase memories, but the page Memory of `pagi ui` does; `pagi memory list` shows \
     what is kept, and a goal that begins with \"Don't remember\" is not kept at all";
-const HOW_TO_KEEP: &str = "to have something kept, say \"remember that \u{2026}\"";
-const NO_KEEPING: &str = "`remember`, which keeps a text, may not be called for this goal";
-const ON_A_CONDITION: &str = "the planner acts neither later nor on a condition it cannot measure. A text to \
-    send may stand in quotes";
-const NO_SUM: &str = "it is not sure what is to be calculated: say one whole sum in figures, such as \
-    (2 + 3) * 4, with a point for decimals";
 const NOTHING_KEPT: &str = "nothing was kept of this goal, as it asks; there is nothing else to do";
 
 /// How alike a goal and a case are, 0 to 1: shared words over joint words, where a word that neither
@@ -428,136 +460,6 @@ fn best_case<'a>(
 fn of_memory(case: &Case) -> bool {
     let mut steps = case.steps.iter();
     steps.any(|step| [RECALL, REMEMBER].contains(&step.tool.as_str()))
-}
-
-fn explore(
-    goal: &str,
-    ranked: Vec<(&ToolInfo, f64)>,
-    slots: &Slots,
-    knowledge: &Knowledge<'_>,
-    drafted: &mut Drafted,
-) {
-    let asks = is_question(goal);
-    let mut against = None;
-    let mut chosen: Vec<(CaseStep, Value, f64)> = Vec::new();
-    for (tool, score) in ranked {
-        // What cannot be called keeps nothing else from being tried.
-        let best = chosen.first().map_or(0.0, |(.., best)| *best);
-        if chosen.len() >= MAX_TOOLS || score < EXPLORE * best {
-            break;
-        }
-        let how = match tool.read_only {
-            true => Says::Ordered,
-            false => says(goal, &tool.name),
-        };
-        if how == Says::OnACondition && chosen.is_empty() {
-            // Whatever else could be done is not what the goal is about.
-            drafted.plan.missing =
-                vec![format!("`{}` was not called: {ON_A_CONDITION}", tool.name)];
-            return;
-        }
-        if how == Says::Against {
-            against
-                .get_or_insert_with(|| format!("`{}` was not called, as the goal says", tool.name));
-            continue;
-        }
-        if how != Says::Ordered {
-            drafted.plan.missing.extend(why_not(goal, tool));
-            continue;
-        }
-        if !tool.read_only && !chosen.is_empty() {
-            continue;
-        }
-        let template = match choose(tool, slots, goal) {
-            Ok(parameters) => CaseStep {
-                tool: tool.name.clone(),
-                parameters,
-            },
-            Err(missing) => {
-                drafted.plan.missing.push(needs(&tool.name, &missing));
-                continue;
-            }
-        };
-        let Ok(parameters) = fill(&template, slots) else {
-            continue;
-        };
-        let alone = !tool.read_only;
-        chosen.push((template, parameters, score));
-        if alone {
-            break;
-        }
-    }
-    if let Some(against) = against.filter(|_| chosen.is_empty()) {
-        drafted.plan.missing = vec![against];
-        return;
-    }
-    if chosen.is_empty() && expression::is_unclear(goal) {
-        drafted.plan.missing = vec![NO_SUM.to_owned()];
-        return;
-    }
-    if chosen.is_empty()
-        && (asks || orders::asks_to_be_told(goal))
-        && knowledge.has_memories
-        && let Some((template, parameters)) = look_back(goal, slots, knowledge)
-    {
-        // No tool fits, but what the twin was told may.
-        drafted.plan.missing.clear();
-        let why = "no tool fits: looking for it in memory".to_owned();
-        drafted.push(template, parameters, why, 0.0, true);
-        return;
-    }
-    if chosen.is_empty() {
-        if drafted.plan.missing.is_empty() {
-            drafted.plan.missing.push(if orders::note(goal).is_some() {
-                NO_KEEPING.to_owned()
-            } else if orders::may_keep(goal) {
-                HOW_TO_KEEP.to_owned()
-            } else {
-                // Words alone do not tell an order from small talk, and a model would say that it was done.
-                if asks && !is_personal(goal) {
-                    drafted.by = By::Talk;
-                }
-                nothing_fits(knowledge)
-            });
-        }
-        return;
-    }
-    drafted.plan.missing.clear();
-    let reads = chosen
-        .iter()
-        .all(|(step, ..)| step.tool != RECALL && step.tool != REMEMBER);
-    if knowledge.has_memories
-        && reads
-        && let Some((step, parameters)) = look_back(goal, slots, knowledge)
-    {
-        let why = "nothing learned for this goal yet: looking into memory first".to_owned();
-        drafted.push(step, parameters, why, 0.0, false);
-    }
-    let best = chosen.first().map_or(1.0, |(.., best)| *best);
-    for (at, (step, parameters, score)) in chosen.into_iter().enumerate() {
-        let why = if at == 0 {
-            "fits the goal's words best".to_owned()
-        } else {
-            format!(
-                "fits the goal's words too ({:.0} % of the best)",
-                100.0 * score / best
-            )
-        };
-        drafted.push(step, parameters, why, score, true);
-    }
-}
-
-/// Why `tool`, which acts, is not called for a goal that does not order it; `None` where nobody would expect it.
-fn why_not(goal: &str, tool: &ToolInfo) -> Option<String> {
-    let name = &tool.name;
-    let words: BTreeSet<String> = words_of_tool(tool).into_iter().collect();
-    let fits = name != REMEMBER && !is_question(goal) && coverage::touches(goal, &words);
-    fits.then(|| {
-        let order = name.replace('_', " ");
-        format!(
-            "`{name}` may fit, but it changes things and the goal does not order it: begin with \"{order}\""
-        )
-    })
 }
 
 /// A look into memory for what the goal is about.

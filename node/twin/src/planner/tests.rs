@@ -70,6 +70,45 @@ fn names(drafted: &Drafted) -> Vec<&str> {
         .collect()
 }
 
+#[test]
+fn a_text_that_is_handed_to_a_tool_goes_there_whatever_it_is_about() {
+    let mut tools = tools();
+    tools.push(ToolInfo {
+        name: "ask_bob".into(),
+        description: "Asks the agent Bob".into(),
+        parameters: json!({"properties": {"text": {"type": "string"}}, "required": ["text"]}),
+        read_only: false,
+        examples: Vec::new(),
+    });
+    let knowledge = Knowledge {
+        tools: &tools,
+        cases: &[],
+        tool_tally: &|_| (0, 0),
+        has_memories: true,
+        fits: None,
+    };
+    for text in [
+        "What is 12 * (3 + 4)?",
+        "Remember that I am away",
+        "List the twins",
+    ] {
+        for goal in [format!("Ask bob \"{text}\""), format!("ask Bob: {text}")] {
+            let steps = plan_whole(&goal, &knowledge).steps;
+            let calls: Vec<_> = steps
+                .iter()
+                .map(|step| (&*step.tool, &step.parameters))
+                .collect();
+            assert_eq!(calls, [("ask_bob", &json!({"text": text}))], "{goal}");
+        }
+    }
+    for goal in ["Never ask bob \"Hello\"", "Ask bob \"Hello\" tomorrow"] {
+        assert!(
+            !names(&plan(goal, &knowledge)).contains(&"ask_bob"),
+            "{goal}"
+        );
+    }
+}
+
 const HEALTH: &str = "Check this machine's health and report anything above 80%";
 
 #[test]

@@ -10,7 +10,7 @@ use super::*;
 const PROGRAM: &str = r#"#!/bin/sh
 read -r start
 case $start in *'"bad"'*) echo '{"started":{"Err":{"kind":"invalid","cause":"no","next":"mend it"}}}'; exit ;; esac
-echo '{"started":{"Ok":{"version":"1","touches":[],"tools":[{"name":"ping","description":"","parameters":{},"read_only":true,"examples":[]}]}}}'
+echo '{"started":{"Ok":{"version":"1","touches":[],"tools":[{"name":"ping","description":"","parameters":{},"read_only":false,"publishes":true,"examples":[]}]}}}'
 while read -r line; do
   case $line in *die*) exit 1 ;; *cancel*) continue ;; esac
   id=${line#*'"id":'}
@@ -37,9 +37,10 @@ async fn a_bridge_outlives_its_crash_bad_settings_and_a_restart_until_it_is_remo
         .await
         .unwrap();
     let first = call(json!({})).await.unwrap();
-    let lost = call(json!({"die": true})).await;
+    assert!(host.publishes("ping"));
+    let lost = call(json!({"die": true})).await.unwrap_err();
     assert!(
-        matches!(lost, Err(ToolError::Unreachable { .. })),
+        matches!(lost.cause(), ToolError::Unreachable { .. }),
         "{lost:?}"
     );
     let mut state = bridges.running.lock().await["test"].state.clone();
@@ -52,10 +53,10 @@ async fn a_bridge_outlives_its_crash_bad_settings_and_a_restart_until_it_is_remo
 
     let bad = BTreeMap::from([("bad".to_owned(), String::new())]);
     let refused = bridges.install_from("test", program, bad).await;
-    assert!(
-        matches!(refused, Err(ApiError::Invalid { .. })),
-        "{refused:?}"
-    );
+    let problem = refused.unwrap_err().problem();
+    assert_eq!(problem.code, pagi_api::Code::Invalid);
+    // The bridge's next step takes the place of the general one.
+    assert_eq!((&*problem.detail, &*problem.next), ("no", "mend it"));
     call(json!({})).await.unwrap();
 
     bridges.end().await;

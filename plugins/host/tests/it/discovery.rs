@@ -48,6 +48,62 @@ fn one_tool(name: &str) -> String {
 async fn one_good_plugin_among_broken_ones() {
     let dir = tempfile::tempdir().unwrap();
     let at = dir.path();
+    write_good_and_broken_plugins(at);
+    std::fs::create_dir(at.join("no_plugin")).unwrap();
+    std::fs::write(at.join("README.md"), "text").unwrap();
+
+    let host = host();
+    let found = host.discover(at).await;
+    assert_eq!(
+        kinds(&found),
+        [
+            ("bad_binary", "invalid_manifest"),
+            ("bad_escape", "invalid_manifest"),
+            ("bad_export", "bad_guest"),
+            ("bad_import", "bad_guest"),
+            ("bad_init", "trap"),
+            ("bad_loop", "out_of_fuel"),
+            ("bad_missing", "io"),
+            ("bad_name", "invalid_manifest"),
+            ("bad_none", "invalid_manifest"),
+            ("bad_schema", "invalid_spec"),
+            ("bad_shared", "invalid_manifest"),
+            ("bad_toml", "invalid_manifest"),
+            ("bad_url", "invalid_spec"),
+            ("good_tool_thief", "denied"),
+            ("good_twin", "denied"),
+        ]
+    );
+    let loaded = &found.loaded[..];
+    assert!(
+        matches!(loaded, [one] if one.name == "good" && one.tools == ["good_tool"]),
+        "{loaded:?}"
+    );
+    assert_eq!(loaded[0].plugin_type, PluginType::Wasm);
+    // Nothing of a broken plugin stays behind, not even its good tools.
+    let names: Vec<_> = host.list().into_iter().map(|spec| spec.name).collect();
+    assert_eq!(names, ["good_tool"]);
+    let answer = host
+        .execute("good_tool", &Caller::default(), json!({}))
+        .await
+        .unwrap();
+    assert_eq!(answer, json!({"ok": true}));
+    let spec = host.get("good_tool").unwrap();
+    assert_eq!(
+        spec.source,
+        ToolSource::Plugin {
+            name: "good".into(),
+            version: "1.2.3".into()
+        }
+    );
+    assert!(
+        spec.plugin_url.starts_with("wasm:///"),
+        "{}",
+        spec.plugin_url
+    );
+}
+
+fn write_good_and_broken_plugins(at: &Path) {
     let good = guest(GOOD_RUN);
     let wasm = |name: &str, tools: &str| manifest(name, "wasm", tools);
     plugin(
@@ -143,58 +199,6 @@ async fn one_good_plugin_among_broken_ones() {
             &format!("{}{}", one_tool("x9"), one_tool("good_tool")),
         ),
         Some(&good),
-    );
-    std::fs::create_dir(at.join("no_plugin")).unwrap();
-    std::fs::write(at.join("README.md"), "text").unwrap();
-
-    let host = host();
-    let found = host.discover(at).await;
-    assert_eq!(
-        kinds(&found),
-        [
-            ("bad_binary", "invalid_manifest"),
-            ("bad_escape", "invalid_manifest"),
-            ("bad_export", "bad_guest"),
-            ("bad_import", "bad_guest"),
-            ("bad_init", "trap"),
-            ("bad_loop", "out_of_fuel"),
-            ("bad_missing", "io"),
-            ("bad_name", "invalid_manifest"),
-            ("bad_none", "invalid_manifest"),
-            ("bad_schema", "invalid_spec"),
-            ("bad_shared", "invalid_manifest"),
-            ("bad_toml", "invalid_manifest"),
-            ("bad_url", "invalid_spec"),
-            ("good_tool_thief", "denied"),
-            ("good_twin", "denied"),
-        ]
-    );
-    let loaded = &found.loaded[..];
-    assert!(
-        matches!(loaded, [one] if one.name == "good" && one.tools == ["good_tool"]),
-        "{loaded:?}"
-    );
-    assert_eq!(loaded[0].plugin_type, PluginType::Wasm);
-    // Nothing of a broken plugin stays behind, not even its good tools.
-    let names: Vec<_> = host.list().into_iter().map(|spec| spec.name).collect();
-    assert_eq!(names, ["good_tool"]);
-    let answer = host
-        .execute("good_tool", &Caller::default(), json!({}))
-        .await
-        .unwrap();
-    assert_eq!(answer, json!({"ok": true}));
-    let spec = host.get("good_tool").unwrap();
-    assert_eq!(
-        spec.source,
-        ToolSource::Plugin {
-            name: "good".into(),
-            version: "1.2.3".into()
-        }
-    );
-    assert!(
-        spec.plugin_url.starts_with("wasm:///"),
-        "{}",
-        spec.plugin_url
     );
 }
 

@@ -63,7 +63,10 @@ fn each_failure_has_its_reason() {
         verify(&json!(null), NOW),
         Err(ProofError::NotAnObject.into())
     );
+}
 
+#[test]
+fn each_fault_of_a_proof_has_its_reason() {
     let with_proof = |member: &str, value: Value| {
         let mut credential = credential();
         credential["proof"][member] = value;

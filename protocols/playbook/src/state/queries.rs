@@ -46,10 +46,15 @@ impl State {
         document
     }
 
-    /// The document as TOML.
+    /// The document as TOML, without the empty lists of `learned`: TOML takes no `[[learned.bullets]]`
+    /// after `bullets = []`.
     #[must_use]
     pub fn to_toml(&self) -> String {
-        toml_form::to_toml(&self.document())
+        let mut document = self.document();
+        if let Some(Value::Object(learned)) = document.get_mut("learned") {
+            learned.retain(|_, list| list.as_array().is_none_or(|list| !list.is_empty()));
+        }
+        toml_form::to_toml(&document)
     }
 
     /// The settings alone, without what is `learned`.

@@ -129,6 +129,18 @@ fn more_heads_than_parents_are_joined_in_turns() {
 }
 
 #[test]
+fn entries_can_be_appended_to_the_toml_of_a_fresh_playbook() {
+    let dag = dag();
+    let bullet = pagi_playbook::Bullet::new("tips", "Look first.");
+    let learned = serde_json::json!({"learned": {"bullets": [bullet], "cases": [case("sum")]}});
+    let text = dag.state().to_toml() + &pagi_playbook::to_toml(&learned);
+    let read = pagi_playbook::parse_toml(&text).unwrap();
+    assert_eq!(read["learned"]["bullets"], learned["learned"]["bullets"]);
+    // Only the text leaves empty lists out.
+    assert!(dag.state().document()["learned"]["bullets"].is_array());
+}
+
+#[test]
 fn what_was_learnt_can_found_another_swarm() {
     let mut dag = dag();
     let mut delta = lesson("Check units first.");

@@ -46,6 +46,7 @@ impl PagiNode {
             models: self.mind.model_names(),
             clock: self.hive.clock_difference(),
             copy_seen_by: self.copies.witness().map(|node| node.to_string()),
+            git_error: self.git.as_ref().and_then(|git| git.problem()),
         })
     }
 
@@ -149,7 +150,8 @@ impl PagiNode {
             .collect();
         nodes.push(self.identity.did().to_string());
         nodes.sort();
-        let twins = self.present().await?;
+        let mut twins = self.everybody().await?;
+        twins.retain(|twin| twin.reachable);
         Ok(SwarmView {
             name: self.swarm_name.clone(),
             node: self.glance().await?,
@@ -161,14 +163,8 @@ impl PagiNode {
         })
     }
 
-    /// The twins here and those heard lately.
-    async fn present(&self) -> Result<Vec<KnownTwin>, ApiError> {
-        let peers = self.swarm.peers().await?;
-        let connected: BTreeSet<Did> = peers
-            .into_iter()
-            .filter(|peer| peer.admitted)
-            .filter_map(|peer| Did::from_peer_id(&peer.peer_id).ok())
-            .collect();
+    /// Every twin that is known: those here first, then [`PagiNode::twins_elsewhere`].
+    pub(in crate::adapters) async fn everybody(&self) -> Result<Vec<KnownTwin>, ApiError> {
         let mut twins = Vec::new();
         for twin in self.mind.twins()? {
             let tools = self.gateway.catalog(&twin.twin_id).await;
@@ -187,20 +183,27 @@ impl PagiNode {
                 did: twin.did,
             });
         }
-        twins.extend(self.hive.known_twins().into_iter().map(|seen| {
+        twins.extend(self.twins_elsewhere().await?);
+        Ok(twins)
+    }
+
+    /// The twins of other members of the swarm, those that are away last.
+    pub(in crate::adapters) async fn twins_elsewhere(&self) -> Result<Vec<KnownTwin>, ApiError> {
+        let peers = self.swarm.peers().await?;
+        let connected: BTreeSet<Did> = peers
+            .into_iter()
+            .filter(|peer| peer.admitted)
+            .filter_map(|peer| Did::from_peer_id(&peer.peer_id).ok())
+            .collect();
+        let present = self.hive.known_twins().into_iter().map(|seen| {
             let reach = if connected.contains(&seen.node) {
                 "connected"
             } else {
                 "heard"
             };
             self.seen(seen.presence, &seen.node, seen.heard_ms, reach)
-        }));
-        Ok(twins)
-    }
-
-    /// Every twin that was heard and is not put out of the swarm, those that are away last.
-    pub(in crate::adapters) async fn everybody(&self) -> Result<Vec<KnownTwin>, ApiError> {
-        let mut twins = self.present().await?;
+        });
+        let mut twins: Vec<KnownTwin> = present.collect();
         let mut away: Vec<KnownTwin> = self
             .heard
             .list()
@@ -268,7 +271,7 @@ impl PagiNode {
 }
 
 /// What a twin's state says of it under `key`, where that is a text.
-pub(super) fn said(twin: &Twin, key: &str) -> Option<String> {
+pub(in crate::adapters) fn said(twin: &Twin, key: &str) -> Option<String> {
     let text = twin.state.get(key)?.as_str()?.trim();
     (!text.is_empty()).then(|| text.to_owned())
 }

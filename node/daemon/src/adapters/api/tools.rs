@@ -35,7 +35,7 @@ impl PagiNode {
             .execute(name, twin_id, request.parameters.clone())
             .await;
         let duration_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let (verdict, action) = match &result {
+        let (verdict, action) = match result.as_ref().map_err(pagi_plugin_host::ToolError::cause) {
             Ok(_) => ("ok", "tool_call"),
             Err(pagi_plugin_host::ToolError::Denied { .. }) => ("refused", "tool_denied"),
             Err(_) => ("failed", "tool_call"),

@@ -122,34 +122,7 @@ pub async fn tools(node: &Node, twin_id: &str) {
         (&json!(true), &json!(twin_id))
     );
 
-    let call = json!({"twin_id": twin_id, "parameters": {"unit": "kelvin"}});
-    let result = node.post("/execute/greenhouse", call).await;
-    assert_eq!(result["unit"], "kelvin");
-    assert_eq!(
-        server.called.recv().await.unwrap(),
-        json!({"unit": "kelvin"})
-    );
-    let wrong = json!({"twin_id": twin_id, "parameters": {"unit": "rankine"}});
-    let problem = node
-        .http
-        .post("/execute/greenhouse", &wrong)
-        .await
-        .problem(422, "invalid");
-    assert_eq!(problem["violations"][0]["path"], "/unit");
-    assert!(
-        server.called.try_recv().is_err(),
-        "parameters that do not fit reached the tool"
-    );
-    let failed = node
-        .http
-        .post("/execute/broken", &json!({"twin_id": twin_id}))
-        .await;
-    let problem = failed.problem(502, "upstream");
-    assert!(
-        problem["detail"].as_str().unwrap().contains("on fire"),
-        "{problem}"
-    );
-    assert!(server.called.recv().await.is_some());
+    calls_that_fit_and_fail(node, twin_id, &mut server).await;
 
     // It belongs to one twin: another neither sees nor calls it.
     let other = node.twin().await;
@@ -184,4 +157,35 @@ pub async fn tools(node: &Node, twin_id: &str) {
         .post("/execute/greenhouse", &call)
         .await
         .problem(403, "forbidden");
+}
+
+async fn calls_that_fit_and_fail(node: &Node, twin_id: &str, server: &mut ToolServer) {
+    let call = json!({"twin_id": twin_id, "parameters": {"unit": "kelvin"}});
+    let result = node.post("/execute/greenhouse", call).await;
+    assert_eq!(result["unit"], "kelvin");
+    assert_eq!(
+        server.called.recv().await.unwrap(),
+        json!({"unit": "kelvin"})
+    );
+    let wrong = json!({"twin_id": twin_id, "parameters": {"unit": "rankine"}});
+    let problem = node
+        .http
+        .post("/execute/greenhouse", &wrong)
+        .await
+        .problem(422, "invalid");
+    assert_eq!(problem["violations"][0]["path"], "/unit");
+    assert!(
+        server.called.try_recv().is_err(),
+        "parameters that do not fit reached the tool"
+    );
+    let failed = node
+        .http
+        .post("/execute/broken", &json!({"twin_id": twin_id}))
+        .await;
+    let problem = failed.problem(502, "upstream");
+    assert!(
+        problem["detail"].as_str().unwrap().contains("on fire"),
+        "{problem}"
+    );
+    assert!(server.called.recv().await.is_some());
 }

@@ -1,0 +1,407 @@
+//! Opens each room with its settings.
+
+use std::{path::Path, sync::Arc};
+
+use pagi_cli::{
+    CliError,
+    config::{Config, PluginGrant, variables_without_effect},
+    lost_keys, passphrase, store_advice, swarms,
+};
+use pagi_gateway::GatewayConfig;
+use pagi_hive::{ElectionConfig, Hive, HiveConfig, HiveError, git::Bridge};
+use pagi_mail::{MailboxClient, MailboxServer, SwarmCourier};
+use pagi_membership::Gate;
+use pagi_messages::{SigningIdentity, wire};
+use pagi_playbook::Genesis;
+use pagi_plugin_host::{AddressCheck, HostConfig, ToolHost};
+use pagi_store::Store;
+use pagi_swarm::{Inbound, Swarm, SwarmConfig, SwarmError};
+use pagi_twin::{Mind, MindConfig, identity::KeyStore, inference::Engine};
+use pagi_update::{UpdateFolder, Updater};
+use pagi_work::{Driver, Work};
+use tokio::task::JoinHandle;
+
+use super::{RESTORE, RESTORE_STORE};
+use crate::adapters::{
+    Gateway, announcements, cannot, content, evaluate, last_seen::Heard, network, pinning,
+    place::Place, reach, reputation, updates, work,
+};
+
+/// What every room rests on.
+pub(super) struct Base<'a> {
+    data_dir: &'a Path,
+    config: &'a Config,
+    pub store: Store,
+    pub identity: SigningIdentity,
+    pub place: Place,
+}
+
+impl<'a> Base<'a> {
+    /// The store, the keys, and the swarm that the node belongs to.
+    pub(super) async fn open(
+        data_dir: &'a Path,
+        config: &'a Config,
+    ) -> Result<(Self, KeyStore), CliError> {
+        let store = Store::open(data_dir)
+            .map_err(|error| cannot("the store", &error, &store_advice(&error)))?;
+        // Before a key is made: one that is lost must not be replaced.
+        lost_keys::missing(data_dir, &store)?;
+        let keys = passphrase::open_keys(data_dir, &config.passphrase)?;
+        let seed = keys
+            .node_seed()
+            .map_err(|error| cannot("the node's key", &error, RESTORE_STORE))?;
+        let identity = SigningIdentity::from_seed(&seed);
+        lost_keys::remember(&store, identity.did()).await?;
+        let place = Place::of(data_dir, config, &identity)?;
+        store
+            .enter_swarm(config.node.swarm.clone(), place.network.clone())
+            .await
+            .map_err(|error| cannot("the store", &error, RESTORE_STORE))?;
+        let base = Self {
+            data_dir,
+            config,
+            store,
+            identity,
+            place,
+        };
+        Ok((base, keys))
+    }
+
+    fn known_peers(&self) -> Result<Vec<String>, CliError> {
+        let peers = self.store.peers();
+        peers.map_err(|error| cannot("the store", &error, RESTORE_STORE))
+    }
+
+    pub(super) async fn swarm(&self, keys: &KeyStore) -> Result<(Swarm, Inbound), CliError> {
+        let seed = keys
+            .node_seed()
+            .map_err(|error| cannot("the node's key", &error, RESTORE_STORE))?;
+        let (config, place) = (self.config, &self.place);
+        let started = pagi_swarm::start_with(
+            SwarmConfig {
+                secret_key: seed,
+                data_dir: self.data_dir.to_owned(),
+                swarm: place.network.clone(),
+                listen: place.listen.clone(),
+                bootstrap: place.bootstrap.clone(),
+                mdns: config.node.mdns,
+                limits: reach::limits(&config.network),
+            },
+            reach::options(config, place.known.as_ref(), self.known_peers()?),
+        );
+        let (swarm, inbound) = started.await.map_err(|error| {
+            let next = match &error {
+                SwarmError::BadConfig { .. } => "correct that setting in config.toml",
+                _ => "choose other addresses: --listen /ip4/0.0.0.0/tcp/0",
+            };
+            cannot("the network", &error, next)
+        })?;
+        reach::enforce_bans(&self.store, &swarm)
+            .await
+            .map_err(|error| cannot("the bans", &error, "restore the store from a backup"))?;
+        Ok((swarm, inbound))
+    }
+
+    /// Listens to the swarm's topics.
+    pub(super) async fn topics(&self, swarm: &Swarm) -> Result<network::Topics, CliError> {
+        let name = &self.place.network;
+        let topics = network::Topics {
+            coordination: wire::coordination_topic(name),
+            election: wire::election_topic(name),
+            work: wire::work_topic(name),
+        };
+        let admission = pagi_membership::topic(name);
+        for topic in [
+            &topics.coordination,
+            &topics.election,
+            &topics.work,
+            &admission,
+        ] {
+            subscribe(swarm, topic).await?;
+        }
+        Ok(topics)
+    }
+
+    /// What the swarm's playbook starts from.
+    pub(super) fn genesis(&self) -> Result<Genesis, CliError> {
+        match &self.place.known {
+            Some(known) => Ok(known.playbook.clone()),
+            None => swarms::starter(&self.place.name),
+        }
+    }
+
+    pub(super) async fn hive(
+        &self,
+        genesis: &Genesis,
+        sandbox: &Arc<evaluate::Sandbox>,
+        network: &Arc<network::Network>,
+    ) -> Result<Hive, CliError> {
+        let expected = !self.place.bootstrap.is_empty() || !self.known_peers()?.is_empty();
+        let config = HiveConfig {
+            identity: self.identity.clone(),
+            genesis: genesis.clone(),
+            election: election(expected),
+            review: self.config.hive.review,
+            canary: self.config.hive.canary(),
+            patience: Default::default(),
+            evaluate: Some(sandbox.clone()),
+        };
+        let hive = Hive::start(config, self.store.clone(), network.clone(), network.clone());
+        hive.await.map_err(|error| {
+            let next = match error {
+                HiveError::History(_) | HiveError::NotACid(_) => {
+                    "`pagi playbook verify` names the first bad link; then restore the data \
+                     directory from a backup"
+                }
+                _ => RESTORE,
+            };
+            cannot("the hive", &error, next)
+        })
+    }
+
+    pub(super) fn gate(
+        &self,
+        swarm: &Swarm,
+        neighbours: Arc<network::HivePort>,
+    ) -> Result<(Gate, JoinHandle<()>), CliError> {
+        let known = self.place.known.clone();
+        let known = known.map(|known| pagi_membership::KnownSwarm {
+            block: known.block,
+            bootstrap: known.bootstrap,
+            key: known.key,
+            invitation: known.invitation,
+            secret: known.secret,
+        });
+        Gate::open(
+            self.identity.clone(),
+            self.place.name.clone(),
+            self.place.network.clone(),
+            known,
+            self.store.clone(),
+            swarm.clone(),
+            neighbours,
+        )
+        .map_err(|error| cannot("who belongs to the swarm", &error, RESTORE))
+    }
+
+    pub(super) async fn tools(&self) -> Result<Arc<Gateway>, CliError> {
+        let plugins = &self.config.plugins;
+        let config = GatewayConfig {
+            data_dir: self.data_dir.to_owned(),
+            scan: (plugins.auto_discover && !plugins.dir.is_empty())
+                .then(|| plugins.dir.clone().into()),
+            grant_all_plugins: plugins.grant == PluginGrant::All,
+        };
+        pagi_gateway::Gateway::open(
+            host(self.config, self.data_dir)?,
+            self.store.clone(),
+            config,
+        )
+        .await
+        .map(|gateway| Arc::new(Gateway(gateway)))
+        .map_err(|error| {
+            cannot(
+                "the tools",
+                &error,
+                "check the rights of the data directory",
+            )
+        })
+    }
+
+    pub(super) fn mail(
+        &self,
+        swarm: &Swarm,
+        directory: Arc<network::HivePort>,
+    ) -> Result<(Arc<MailboxServer>, Arc<SwarmCourier>), CliError> {
+        let offers = self.config.mailbox.offer.unwrap_or(false);
+        let keeper = MailboxServer::open(self.identity.clone(), self.store.clone(), offers)
+            .map_err(|error| cannot("the mailboxes", &error, RESTORE))?;
+        let keeper = Arc::new(keeper);
+        let egress = self.config.egress.clone();
+        let courier = SwarmCourier::new(swarm.clone(), directory, egress, keeper.clone())
+            .map_err(|error| cannot("the HTTP client", &error, "report this as a bug"))?;
+        Ok((keeper, Arc::new(courier)))
+    }
+
+    pub(super) fn mind(
+        &self,
+        keys: KeyStore,
+        gateway: Arc<Gateway>,
+        hive: Arc<network::HivePort>,
+        courier: Arc<SwarmCourier>,
+    ) -> Result<Mind, CliError> {
+        let config = MindConfig {
+            // Until the models are opened.
+            engine: Engine::Planner,
+            ethics: self.config.ethics(),
+            allowed_acts: self.config.actuator.allow.clone(),
+            files: self.data_dir.join("twins"),
+            permission: self.config.tools.mode,
+            models: pagi_model::Models::open(self.data_dir),
+        };
+        Mind::new(self.store.clone(), keys, gateway, hive, courier, config)
+            .map_err(|error| cannot("the mind", &error, "correct [ethics] in config.toml"))
+    }
+
+    pub(super) fn work(
+        &self,
+        swarm: &Swarm,
+        mind: &Mind,
+        topic: String,
+    ) -> Result<(Work, Driver), CliError> {
+        pagi_work::open(pagi_work::Parts {
+            identity: self.identity.clone(),
+            config: self.config.work.machine(),
+            store: self.store.clone(),
+            wire: Arc::new(work::TaskWire {
+                swarm: swarm.clone(),
+                topic,
+            }),
+            bench: Arc::new(work::TaskBench {
+                mind: mind.clone(),
+                section: self.config.work.clone(),
+            }),
+        })
+        .map_err(|error| cannot("the tasks of the swarm", &error, RESTORE))
+    }
+
+    /// The notices of the swarm, and whom this node believes.
+    pub(super) async fn board(
+        &self,
+        swarm: &Swarm,
+        hive: &Hive,
+        mind: &Mind,
+    ) -> Result<Arc<announcements::Board>, CliError> {
+        let mut founders = self.config.founders()?;
+        if let Some(known) = &self.place.known {
+            founders.extend(known.block.genesis().founders.iter().cloned());
+        }
+        let keys = Arc::new(reputation::TwinKeys {
+            mind: mind.clone(),
+            store: self.store.clone(),
+        });
+        let me = self.identity.did().clone();
+        let updater = |board: &std::sync::Weak<_>| {
+            Updater::new(
+                UpdateFolder::of(self.data_dir),
+                self.identity.clone(),
+                Arc::new(content::ContentNode::new(
+                    swarm.clone(),
+                    hive.clone(),
+                    self.store.clone(),
+                )),
+                Box::new(updates::BoardPeers(board.clone())),
+                self.config.passphrase.must_be_typed(self.data_dir),
+            )
+        };
+        let board = Arc::new_cyclic(|board| {
+            announcements::Board::new(
+                swarm.clone(),
+                hive.clone(),
+                mind.clone(),
+                pagi_trust::Credentials::new(me, self.store.clone(), keys),
+                updater(board),
+                self.place.network.clone(),
+                announcements::Authority {
+                    obeys_orchestrator: self.config.node.obey_orchestrator || !founders.is_empty(),
+                    founders,
+                },
+            )
+        });
+        mind.believes(Arc::new(reputation::Reputation(Arc::downgrade(&board))));
+        subscribe(swarm, &board.topic).await?;
+        Ok(board)
+    }
+
+    pub(super) fn pinning(
+        &self,
+        swarm: &Swarm,
+        hive: &Hive,
+        files: &content::ContentNode,
+        gateway: &Arc<Gateway>,
+    ) -> Result<Arc<pagi_pinning::Pinning>, CliError> {
+        let rooms = pinning::Rooms {
+            swarm: swarm.clone(),
+            hive: hive.clone(),
+            files: files.clone(),
+            gateway: gateway.clone(),
+        };
+        let (identity, network) = (self.identity.clone(), self.place.network.clone());
+        let web = pagi_egress::Outbound::new(self.config.egress.clone());
+        pagi_pinning::Pinning::open(identity, network, self.store.clone(), web, Box::new(rooms))
+            .map_err(|error| cannot("the pins and copies", &error, RESTORE))
+    }
+
+    pub(super) fn git(
+        &self,
+        hive: &Hive,
+    ) -> Result<Option<(Bridge, impl Future<Output = ()> + Send + use<>)>, CliError> {
+        let (store, hive) = (self.store.clone(), hive.clone());
+        Bridge::open(&self.config.hive.git, self.data_dir, store, hive).map_err(|error| {
+            cannot(
+                "the Git bridge",
+                &error,
+                "correct [hive.git] in config.toml",
+            )
+        })
+    }
+
+    pub(super) fn collector(
+        &self,
+        swarm: &Swarm,
+        mind: &Mind,
+        post: Arc<SwarmCourier>,
+    ) -> Result<Arc<MailboxClient>, CliError> {
+        Ok(Arc::new(MailboxClient {
+            mind: mind.clone(),
+            swarm: swarm.clone(),
+            store: self.store.clone(),
+            post,
+            keepers: self.config.keepers()?,
+            wake: Default::default(),
+        }))
+    }
+
+    pub(super) fn heard(&self, hive: &Hive) -> Result<Arc<Heard>, CliError> {
+        let heard =
+            Heard::open(hive.clone(), self.store.clone(), &self.place.network).map(Arc::new);
+        heard.map_err(|error| cannot("the store", &error, RESTORE_STORE))
+    }
+}
+
+async fn subscribe(swarm: &Swarm, topic: &str) -> Result<(), CliError> {
+    let subscribed = swarm.subscribe(topic).await;
+    subscribed.map_err(|error| cannot("the gossip topic", &error, "report this as a bug"))
+}
+
+/// Says in the log which settings do not do what their user may expect.
+pub(super) fn warn_of_settings(config: &Config, gateway: &Gateway) {
+    for doubt in config.doubts(|name| gateway.host().get(name).is_some()) {
+        tracing::warn!("{doubt}");
+    }
+    let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for name in variables_without_effect(variables) {
+        tracing::warn!("the variable {name} has no effect; settings are in config.toml");
+    }
+}
+
+/// A node that has somebody to look for expects an MO there, and gives it time to be heard of.
+fn election(expected: bool) -> ElectionConfig {
+    const JOIN_MS: u64 = 8_000;
+    ElectionConfig {
+        join_ms: if expected { JOIN_MS } else { 0 },
+        ..ElectionConfig::default()
+    }
+}
+
+fn host(config: &Config, data_dir: &Path) -> Result<ToolHost, CliError> {
+    ToolHost::new(HostConfig {
+        // Only the node's user registers tools, and may read those files anyway.
+        allow_any_path: true,
+        egress: config.egress.clone(),
+        data_dir: Some(data_dir.to_owned()),
+        address_check: Some(AddressCheck::of(config.egress.clone())),
+        ..HostConfig::default()
+    })
+    .map_err(|error| cannot("the plugin host", &error, "report this as a bug"))
+}
