@@ -2,7 +2,10 @@
 
 use std::path::Path;
 
-use rten_text::Tokenizer;
+use rten_text::{
+    Tokenizer,
+    normalizers::{Bert, BertOptions, Normalizer},
+};
 use serde_json::Value;
 
 use crate::error::ModelFault;
@@ -10,6 +13,8 @@ use crate::error::ModelFault;
 /// Turns texts into tokens and back. What looks like a control token in a text is plain text.
 pub(crate) struct Tokens {
     tokenizer: Tokenizer,
+    /// Applied here: `rten-text` 0.27 can panic when it maps tokens back through a normalizer of its own.
+    normalizer: Option<Bert>,
     /// As many tokens as the model knows.
     known: u32,
     /// Stands for what the model does not know: a space, which keeps apart what a barcode's separator does.
@@ -29,6 +34,7 @@ impl Tokens {
         let mut file: Value =
             serde_json::from_slice(&text).map_err(|error| damaged(error.to_string()))?;
         let known = complete(&mut file).ok_or_else(|| damaged("it has no vocabulary".into()))?;
+        let normalizer = take_normalizer(&mut file);
         let tokenizer =
             Tokenizer::from_json(&file.to_string()).map_err(|error| damaged(error.to_string()))?;
         let space = tokenizer
@@ -43,6 +49,7 @@ impl Tokens {
         Ok(Self {
             controls: controls.collect(),
             tokenizer,
+            normalizer,
             known,
             unknown,
         })
@@ -50,6 +57,9 @@ impl Tokens {
 
     /// The tokens of `text`, with those that begin and end it where the model has such.
     pub(crate) fn read(&self, text: &str) -> Result<Vec<u32>, ModelFault> {
+        let normal = self.normalizer.as_ref().map(|bert| bert.normalize(text));
+        let normal = normal.transpose().map_err(ModelFault::engine)?;
+        let text = normal.as_ref().map_or(text, |(text, _)| text);
         let encoded = self.tokenizer.encode(text, None);
         let mut tokens = encoded.map_err(ModelFault::engine)?.into_token_ids();
         for token in tokens.iter_mut().filter(|token| **token >= self.known) {
@@ -85,6 +95,19 @@ impl Tokens {
     }
 }
 
+/// Takes BERT's normalizer out of a tokenizer's file, if it has that one.
+fn take_normalizer(file: &mut Value) -> Option<Bert> {
+    let entry = file.get_mut("normalizer");
+    let entry = entry
+        .filter(|entry| entry["type"] == "BertNormalizer")?
+        .take();
+    let lowercase = entry["lowercase"] == true;
+    Some(Bert::new(BertOptions {
+        lowercase,
+        strip_accents: entry["strip_accents"].as_bool().unwrap_or(lowercase),
+    }))
+}
+
 /// Adds what the tokenizer's reader insists on and some files leave out: fields with a usual value, and a token
 /// for every byte, also for those that are in no text. Gives how many tokens the model knows.
 fn complete(file: &mut Value) -> Option<u32> {
@@ -113,6 +136,21 @@ mod tests {
     use serde_json::{Map, json};
 
     use super::*;
+
+    #[test]
+    fn texts_are_normalized_before_the_tokenizer_sees_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("tokenizer.json");
+        let file = json!({"added_tokens": [],
+            "normalizer": {"type": "BertNormalizer", "lowercase": true, "strip_accents": null},
+            "pre_tokenizer": {"type": "BertPreTokenizer"},
+            "model": {"type": "WordPiece", "vocab": {"[CLS]": 0, "[SEP]": 1, "[UNK]": 2, "cafe": 3}}});
+        std::fs::write(&path, file.to_string()).unwrap();
+        let tokens = Tokens::open(&path).unwrap();
+        assert_eq!(tokens.read("Caf\u{e9}").unwrap(), [0, 3, 1]);
+        let alone = tokens.tokenizer.encode("Caf\u{e9}", None).unwrap();
+        assert_eq!(alone.token_ids(), [0, 2, 1], "it must have no normalizer");
+    }
 
     #[test]
     fn what_a_vocabulary_lacks_keeps_its_place() {
