@@ -1,153 +1,203 @@
 //! Tells kinds of texts apart by examples of each.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::meaning::Vector;
 
 /// How much the weights are held back from following single examples (the λ of ridge regression).
-const HELD_BACK: f64 = 0.1;
+const HELD_BACK: f32 = 0.05;
+/// How fast the likeness of two texts falls as their meanings part.
+const FALLOFF: f32 = 2.0;
+/// What shared words weigh against a shared meaning. Vectors say what a text is about; words say what it asks for.
+const WORDS: f32 = 1.5;
+
+/// A text and what it means.
+pub type Text = (String, Vector);
 
 /// Kinds of texts, learned from examples.
 ///
 /// A text is of a kind as far as it is like one of its examples, and as far as it has what sets the kind's
-/// examples apart from the others': that is learned by ridge regression on their vectors.
+/// examples apart from the others': that is learned by kernel ridge regression on their vectors and words.
 #[derive(Default)]
 pub struct Kinds {
-    examples: Vec<(usize, Vector)>,
     names: Vec<String>,
-    /// For each kind, a weight for each number of a vector.
+    /// The kind and meaning of the examples, and then of the texts about kinds.
+    texts: Vec<(usize, Vector)>,
+    /// How many of `texts` are examples.
+    examples: usize,
+    /// For each term, the texts that have it, with its weight there.
+    terms: HashMap<String, Vec<(usize, f32)>>,
+    /// For each kind, a weight for each of `texts`.
     weights: Vec<Vec<f32>>,
 }
 
 impl Kinds {
-    /// Learns kinds from examples of them, and from texts about them, each with the kind's name.
+    /// Learns kinds from examples of them, and from texts about them, each with the kind's name. The time grows
+    /// with the cube of their number; 2,000 take about a second.
     #[must_use]
-    pub fn learn(examples: Vec<(String, Vector)>, about: Vec<(String, Vector)>) -> Self {
-        let all = examples.iter().chain(&about);
-        let mut names: Vec<String> = all.map(|(name, _)| name.clone()).collect();
-        names.sort();
-        names.dedup();
-        let placed = |texts: Vec<(String, Vector)>| -> Vec<(usize, Vector)> {
-            let place = |name: String| names.binary_search(&name).unwrap_or_default();
-            let texts = texts.into_iter();
-            texts.map(|(name, text)| (place(name), text)).collect()
+    pub fn learn(examples: Vec<(String, Text)>, about: Vec<(String, Text)>) -> Self {
+        let mut kinds = Self {
+            examples: examples.len(),
+            ..Self::default()
         };
-        let (examples, about) = (placed(examples), placed(about));
-        let weights = weights(&[examples.as_slice(), &about].concat(), names.len());
-        Self {
-            examples,
-            names,
-            weights,
+        let all: Vec<(String, Text)> = examples.into_iter().chain(about).collect();
+        let names: BTreeSet<&String> = all.iter().map(|(name, _)| name).collect();
+        kinds.names = names.into_iter().cloned().collect();
+        for (name, (_, meaning)) in &all {
+            let kind = kinds.names.binary_search(name).unwrap_or_default();
+            kinds.texts.push((kind, meaning.clone()));
         }
+        kinds.index(all.iter().map(|(_, (text, _))| text.as_str()));
+        kinds.weights = kinds.fit(all.iter().map(|(_, text)| text));
+        kinds
     }
 
     /// How much a text is of each kind: about 2 where it could be one of its examples, about 0 where it has
     /// nothing in common with them.
     #[must_use]
-    pub fn scores(&self, text: &Vector) -> BTreeMap<&str, f32> {
-        let numbers = text.numbers();
+    pub fn scores(&self, text: &Text) -> BTreeMap<&str, f32> {
         let mut nearest = vec![0.0_f32; self.names.len()];
-        for (kind, example) in &self.examples {
-            if let Some(nearest) = nearest.get_mut(*kind) {
-                *nearest = nearest.max(example.likeness(text));
-            }
+        for (kind, example) in self.texts.iter().take(self.examples) {
+            nearest[*kind] = nearest[*kind].max(example.likeness(&text.1));
         }
-        let apart = self.weights.iter().map(|weights| {
-            let pairs = weights.iter().zip(&numbers);
-            pairs.map(|(weight, number)| weight * number).sum::<f32>()
-        });
+        let alike = self.alike(text, self.texts.len());
+        let apart = self.weights.iter().map(|weights| dot(weights, &alike));
         let scores = nearest.into_iter().zip(apart).map(|(a, b)| a + b);
         self.names.iter().map(String::as_str).zip(scores).collect()
     }
-}
 
-/// Solves (XᵀΩX + λI) W = XᵀΩY, where a row of X is an example, its row of Y is 1 at its kind, and Ω weighs
-/// examples of kinds that have many less.
-fn weights(examples: &[(usize, Vector)], kinds: usize) -> Vec<Vec<f32>> {
-    let rows: Vec<(usize, Vec<f32>)> = examples
-        .iter()
-        .map(|(kind, vector)| (*kind, vector.numbers()))
-        .collect();
-    let size = rows.first().map_or(0, |(_, row)| row.len());
-    let mut counts = vec![0_u32; kinds];
-    for (kind, _) in &rows {
-        if let Some(count) = counts.get_mut(*kind) {
-            *count += 1;
-        }
-    }
-    let mut left = vec![vec![0.0_f64; size]; size];
-    let mut right = vec![vec![0.0_f64; size]; kinds];
-    for (at, line) in left.iter_mut().enumerate() {
-        if let Some(own) = line.get_mut(at) {
-            *own = HELD_BACK;
-        }
-    }
-    for (kind, row) in &rows {
-        let count = counts.get(*kind).copied().unwrap_or(1);
-        let weight = 1.0 / f64::from(count.max(1)).sqrt();
-        for (line, one) in left.iter_mut().zip(row) {
-            let one = weight * f64::from(*one);
-            for (sum, other) in line.iter_mut().zip(row) {
-                *sum += one * f64::from(*other);
+    fn index<'a>(&mut self, texts: impl Iterator<Item = &'a str> + Clone) {
+        for (at, text) in texts.clone().enumerate() {
+            for term in terms(text) {
+                self.terms.entry(term).or_default().push((at, 0.0));
             }
         }
-        for (sum, one) in right.get_mut(*kind).into_iter().flatten().zip(row) {
-            *sum += weight * f64::from(*one);
+        // A term's weight is known only once all texts are counted.
+        for (at, text) in texts.enumerate() {
+            for (term, weight) in self.weighed(text) {
+                let mut holders = self.terms.get_mut(&term).into_iter().flatten();
+                if let Some(holder) = holders.find(|holder| holder.0 == at) {
+                    holder.1 = weight;
+                }
+            }
         }
     }
-    let lower = cholesky(left);
-    right
-        .into_iter()
-        .map(|column| solve(&lower, column))
-        .collect()
-}
 
-/// The lower triangle L with L Lᵀ = `matrix`, which is symmetric and positive.
-fn cholesky(mut matrix: Vec<Vec<f64>>) -> Vec<Vec<f64>> {
-    for at in 0..matrix.len() {
-        let (above, rest) = matrix.split_at_mut(at);
-        let Some(line) = rest.first_mut() else {
-            break;
+    /// The terms of `text` with their inverse document frequencies, as a vector of length 1.
+    fn weighed(&self, text: &str) -> Vec<(String, f32)> {
+        let rarity = |term: String| {
+            let holders = self.terms.get(&term).map_or(0, Vec::len);
+            let rarity = ((self.texts.len() + 1) as f32 / (holders + 1) as f32).ln();
+            (term, rarity)
         };
-        for (column, done) in above.iter().enumerate() {
-            let (before, own) = line.split_at_mut(column);
-            let sum: f64 = before.iter().zip(done).map(|(a, b)| a * b).sum();
-            if let (Some(own), Some(divisor)) = (own.first_mut(), done.get(column)) {
-                *own = (*own - sum) / divisor;
+        let mut terms: Vec<(String, f32)> = terms(text).into_iter().map(rarity).collect();
+        let length = terms.iter().map(|(_, one)| one * one).sum::<f32>().sqrt();
+        for (_, weight) in &mut terms {
+            *weight /= length.max(f32::EPSILON);
+        }
+        terms
+    }
+
+    /// The kernel: how alike `text` is to each of the first `count` known texts.
+    fn alike(&self, (text, meaning): &Text, count: usize) -> Vec<f32> {
+        let near = |(_, other): &(usize, Vector)| (FALLOFF * (other.likeness(meaning) - 1.0)).exp();
+        let mut alike: Vec<f32> = self.texts.iter().take(count).map(near).collect();
+        for (term, weight) in self.weighed(text) {
+            let holders = self.terms.get(&term).into_iter().flatten();
+            for (at, theirs) in holders.take_while(|(at, _)| *at < count) {
+                alike[*at] += WORDS * weight * theirs;
             }
         }
-        let (before, own) = line.split_at_mut(at);
-        if let Some(own) = own.first_mut() {
-            let sum: f64 = before.iter().map(|a| a * a).sum();
-            *own = (*own - sum).max(f64::EPSILON).sqrt();
+        alike
+    }
+
+    /// Solves (K + λΩ) W = Y for the known `texts`. A row of Y is 1 at its text's kind, and Ω weighs the
+    /// examples of kinds that have many less.
+    fn fit<'a>(&self, texts: impl Iterator<Item = &'a Text>) -> Vec<Vec<f32>> {
+        let mut counts = vec![0.0_f32; self.names.len()];
+        for (kind, _) in &self.texts {
+            counts[*kind] += 1.0;
+        }
+        let rows = texts
+            .zip(&self.texts)
+            .enumerate()
+            .map(|(at, (text, (kind, _)))| {
+                let mut row = self.alike(text, at + 1);
+                row[at] += HELD_BACK * counts[*kind].sqrt();
+                row
+            });
+        let lower = cholesky(rows);
+        let of_kind = |kind: usize| self.texts.iter().map(move |text| f32::from(text.0 == kind));
+        (0..self.names.len())
+            .map(|kind| solve(&lower, of_kind(kind).collect()))
+            .collect()
+    }
+}
+
+/// The words and telling marks of a text, and each two that follow each other. All figures count as the same.
+fn terms(text: &str) -> BTreeSet<String> {
+    let mut spaced = String::new();
+    for letter in text.to_lowercase().chars() {
+        match letter {
+            '?' | ':' | '"' | '%' => spaced.extend([' ', letter, ' ']),
+            '0'..='9' if spaced.ends_with("0 ") => {}
+            '0'..='9' => spaced.push_str(" 0 "),
+            _ if letter.is_alphabetic() => spaced.push(letter),
+            _ => spaced.push(' '),
         }
     }
-    matrix
+    let words = spaced.split_whitespace();
+    let pairs = ["^"].into_iter().chain(words.clone()).zip(words.clone());
+    let pairs = pairs.map(|(one, other)| format!("{one} {other}"));
+    words.map(str::to_owned).chain(pairs).collect()
+}
+
+/// The dot product over the length of the shorter one, summed in lanes so that the compiler can use SIMD.
+fn dot(one: &[f32], other: &[f32]) -> f32 {
+    let length = one.len().min(other.len());
+    let ((one, one_rest), (other, other_rest)) = (
+        one[..length].as_chunks::<8>(),
+        other[..length].as_chunks::<8>(),
+    );
+    let mut lanes = [0.0_f32; 8];
+    for (one, other) in one.iter().zip(other) {
+        lanes = std::array::from_fn(|at| lanes[at] + one[at] * other[at]);
+    }
+    let rest = one_rest.iter().zip(other_rest).map(|(a, b)| a * b);
+    lanes.into_iter().chain(rest).sum()
+}
+
+/// The lower triangle L with L Lᵀ equal to a symmetric, positive matrix, whose `rows` end at the diagonal.
+fn cholesky(rows: impl Iterator<Item = Vec<f32>>) -> Vec<Vec<f32>> {
+    let mut lower: Vec<Vec<f32>> = Vec::new();
+    for mut row in rows {
+        forward(&lower, &mut row);
+        if let Some((own, before)) = row.split_last_mut() {
+            *own = (*own - dot(before, before)).max(f32::EPSILON).sqrt();
+        }
+        lower.push(row);
+    }
+    lower
+}
+
+/// Turns the first of `values` into the y with L y = `values`.
+fn forward(lower: &[Vec<f32>], values: &mut [f32]) {
+    for (at, line) in lower.iter().enumerate() {
+        values[at] = (values[at] - dot(line, &values[..at])) / line[at];
+    }
 }
 
 /// The x with L Lᵀ x = `values`.
-fn solve(lower: &[Vec<f64>], mut values: Vec<f64>) -> Vec<f32> {
-    for (at, line) in lower.iter().enumerate() {
-        let (before, own) = values.split_at_mut(at);
-        let sum: f64 = line.iter().zip(before).map(|(a, b)| a * *b).sum();
-        if let (Some(own), Some(divisor)) = (own.first_mut(), line.get(at)) {
-            *own = (*own - sum) / divisor;
-        }
-    }
+fn solve(lower: &[Vec<f32>], mut values: Vec<f32>) -> Vec<f32> {
+    forward(lower, &mut values);
     for (at, line) in lower.iter().enumerate().rev() {
-        let Some(divisor) = line.get(at) else {
-            continue;
-        };
-        let (before, own) = values.split_at_mut(at);
-        let Some(own) = own.first_mut() else {
-            continue;
-        };
-        *own /= divisor;
-        for (value, factor) in before.iter_mut().zip(line) {
-            *value -= factor * *own;
+        values[at] /= line[at];
+        let own = values[at];
+        for (value, factor) in values[..at].iter_mut().zip(line) {
+            *value -= factor * own;
         }
     }
-    values.into_iter().map(|value| value as f32).collect()
+    values
 }
 
 #[cfg(test)]
@@ -156,25 +206,25 @@ mod tests {
 
     #[test]
     fn a_system_of_equations_is_solved() {
-        let matrix = vec![
-            vec![4.0, 2.0, 0.6],
-            vec![2.0, 5.0, 1.0],
-            vec![0.6, 1.0, 3.0],
-        ];
+        let matrix = [[4.0, 2.0, 0.6], [2.0, 5.0, 1.0], [0.6, 1.0, 3.0]];
         let wanted = [1.0, -2.0, 0.5];
-        let values = matrix.iter().map(|line| {
-            let pairs = line.iter().zip(&wanted);
-            pairs.map(|(a, b)| a * b).sum()
-        });
-        let found = solve(&cholesky(matrix.clone()), values.collect());
-        for (found, wanted) in found.iter().zip(wanted) {
-            assert!((f64::from(*found) - wanted).abs() < 1e-6, "{found}");
+        let rows = matrix
+            .iter()
+            .enumerate()
+            .map(|(at, row)| row[..=at].to_vec());
+        let values = matrix.iter().map(|row| dot(row, &wanted));
+        for (found, wanted) in solve(&cholesky(rows), values.collect()).iter().zip(wanted) {
+            assert!((found - wanted).abs() < 1e-5, "{found}");
         }
+    }
+
+    fn text(text: &str, numbers: [f32; 3]) -> Text {
+        (text.to_owned(), Vector::new(&numbers))
     }
 
     #[test]
     fn what_sets_a_kind_apart_counts_more_than_what_all_share() {
-        let example = |name: &str, numbers: [f32; 3]| (name.to_owned(), Vector::new(&numbers));
+        let example = |name: &str, numbers| (name.to_owned(), text("", numbers));
         let kinds = Kinds::learn(
             vec![
                 example("ask", [1.0, 0.2, 0.9]),
@@ -184,8 +234,22 @@ mod tests {
             ],
             Vec::new(),
         );
-        let scores = kinds.scores(&Vector::new(&[1.0, 0.2, 0.3]));
+        let scores = kinds.scores(&text("", [1.0, 0.2, 0.3]));
         assert!(scores["ask"] > scores["tell"], "{scores:?}");
-        assert!(Kinds::default().scores(&Vector::new(&[1.0])).is_empty());
+        assert!(Kinds::default().scores(&text("", [1.0; 3])).is_empty());
+    }
+
+    #[test]
+    fn words_tell_apart_what_is_about_the_same_thing() {
+        let (dentist, car) = ([1.0, 0.3, 0.0], [1.0, 0.0, 0.3]);
+        let kinds = Kinds::learn(
+            vec![
+                ("ask".to_owned(), text("When is the dentist?", dentist)),
+                ("tell".to_owned(), text("Note that the car is red", car)),
+            ],
+            Vec::new(),
+        );
+        let scores = kinds.scores(&text("Note that the dentist moved", dentist));
+        assert!(scores["tell"] > scores["ask"], "{scores:?}");
     }
 }

@@ -32,7 +32,7 @@ pub use fetch::{Progress, hub};
 pub use files::{Files, Installed};
 pub use index::{Found, TextIndex};
 pub use kept::{Kept, Meant};
-pub use kinds::Kinds;
+pub use kinds::{Kinds, Text};
 pub use language::{End, Language};
 pub use meaning::Vector;
 pub use models::Models;

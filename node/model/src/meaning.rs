@@ -57,12 +57,6 @@ impl Vector {
         sum as f32 * self.scale * other.scale
     }
 
-    /// Its numbers.
-    pub(crate) fn numbers(&self) -> Vec<f32> {
-        let steps = self.steps.iter();
-        steps.map(|step| f32::from(*step) * self.scale).collect()
-    }
-
     /// The vector as bytes, for [`Vector::from_bytes`].
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use pagi_model::{Kept, Kinds, Use, Vector};
+use pagi_model::{Kept, Kinds, ModelFault, Use, Vector};
 use serde_json::{Map, Value, json};
 use unicode_segmentation::UnicodeSegmentation;
 
@@ -192,14 +192,13 @@ impl Mind {
                     .map(|line| (TALK.to_owned(), line.to_owned()));
                 let (names, texts): (Vec<String>, Vec<String>) = examples.chain(talk).unzip();
                 let mean = self.meanings(&mut known, &texts).await?;
-                let abouts = tools
-                    .iter()
-                    .map(|tool| tool.name.clone())
-                    .zip(abouts_mean.clone());
-                Arc::new(Kinds::learn(
-                    names.into_iter().zip(mean).collect(),
-                    abouts.collect(),
-                ))
+                let examples = names.into_iter().zip(texts.into_iter().zip(mean)).collect();
+                let names = tools.iter().map(|tool| tool.name.clone());
+                let abouts = names
+                    .zip(abouts.into_iter().zip(abouts_mean.clone()))
+                    .collect();
+                let learned = tokio::task::spawn_blocking(|| Kinds::learn(examples, abouts)).await;
+                Arc::new(learned.map_err(|error| ModelFault::Engine(error.to_string()))?)
             }
         };
         known.kinds = Some((now, kinds.clone()));
@@ -256,14 +255,14 @@ impl Mind {
         let whole = in_words(goal, |_| true);
         let mut texts = sentences(&whole);
         texts.insert(0, whole);
-        let read = self.models().meaning(texts).await?;
-        let mut read = read
-            .into_iter()
-            .filter_map(|parts| parts.into_iter().next());
-        let Some(wanted) = read.next() else {
+        let read = self.models().meaning(texts.clone()).await?;
+        let read = texts.into_iter().zip(read);
+        let mut read = read.filter_map(|(text, parts)| Some((text, parts.into_iter().next()?)));
+        let Some(whole) = read.next() else {
             return Ok(None);
         };
-        let (scores, slots) = (kinds.scores(&wanted), Slots::parse(goal));
+        let wanted = &whole.1;
+        let (scores, slots) = (kinds.scores(&whole), Slots::parse(goal));
         let of_sentences: Vec<_> = read.map(|sentence| kinds.scores(&sentence)).collect();
         // One sentence says what is wanted, and the others what it is about. Small talk has to be in all of them.
         let score = |name: &str| {
@@ -285,7 +284,7 @@ impl Mind {
             } else {
                 DESCRIPTION
             };
-            let own = score(&tool.name) + part * about.likeness(&wanted);
+            let own = score(&tool.name) + part * about.likeness(wanted);
             let against = MISFIT * misfits(tool, &slots, goal) as f32;
             fits.tools.insert(tool.name.clone(), own - against);
         }
@@ -306,7 +305,7 @@ impl Mind {
             fits.tools.insert(name.clone(), score.next_up());
             fits.parameters = Some((name, parameters));
         } else {
-            let parameters = self.written(goal, &wanted, tool).await;
+            let parameters = self.written(goal, wanted, tool).await;
             fits.parameters = parameters.map(|parameters| (tool.name.clone(), parameters));
         }
         Ok(Some(fits))
@@ -408,15 +407,47 @@ fn are_told(goal: &str, written: &Map<String, Value>) -> bool {
     );
     let is_sum = written.contains_key("expression");
     let small = |figure: &f64| is_sum && (UNITS.contains(figure) || *figure <= 10.0);
+    let spelled = spelled_numbers(goal);
     let known = |figure: &f64| {
-        [1.0, 10.0, 100.0]
-            .iter()
-            .any(|scale| said.contains(&(figure * scale)))
+        let mut scales = [1.0, 10.0, 100.0].iter();
+        spelled.contains(figure) || scales.any(|scale| said.contains(&(figure * scale)))
     };
     used.iter().all(|figure| known(figure) || small(figure))
         && (!is_sum || said.iter().all(|figure| used.contains(figure)))
         // "Half of 8" needs a figure that nobody says.
         && (!is_sum || !IN_WORDS.is_match(goal) || used.len() > said.len())
+}
+
+/// The whole numbers below a million that `text` has in English words.
+fn spelled_numbers(text: &str) -> Vec<f64> {
+    const ONES: &str = "zero one two three four five six seven eight nine ten eleven twelve thirteen fourteen \
+        fifteen sixteen seventeen eighteen nineteen";
+    const TENS: &str = "twenty thirty forty fifty sixty seventy eighty ninety";
+    let (mut numbers, mut thousands, mut rest) = (Vec::new(), 0.0, None::<f64>);
+    for word in text.to_lowercase().split([' ', '-']).chain([""]) {
+        let word = word.trim_matches(|c: char| !c.is_alphabetic());
+        let place = |words: &str| {
+            words
+                .split(' ')
+                .position(|one| one == word)
+                .map(|at| at as f64)
+        };
+        rest = match (place(ONES).or(place(TENS).map(|at| 20.0 + 10.0 * at)), word) {
+            (Some(value), _) => Some(rest.unwrap_or(0.0) + value),
+            (_, "hundred") => Some(100.0 * rest.unwrap_or(1.0)),
+            (_, "thousand") => {
+                thousands = 1000.0 * rest.unwrap_or(1.0);
+                Some(0.0)
+            }
+            // As in "two hundred and five".
+            (_, "and") if rest.is_some_and(|rest| rest % 100.0 == 0.0) => rest,
+            _ => {
+                numbers.extend(rest.map(|rest| rest + std::mem::take(&mut thousands)));
+                None
+            }
+        };
+    }
+    numbers
 }
 
 /// Whether a text in what a model wrote is that of an example, and not of the goal.
@@ -488,6 +519,12 @@ mod tests {
         assert!(!sum("3 boxes of 12 eggs, 5 broke", "3 * 12"));
         assert!(!sum("half of 250 plus 10", "250 + 10"));
         assert!(sum("half of 250 plus 10", "250 / 2 + 10"));
+        assert!(sum("Seventy-three plus fifty-nine?", "73 + 59"));
+        assert!(sum(
+            "add sixteen and two thousand three hundred and five",
+            "16 + 2305"
+        ));
+        assert!(!sum("Seventy-three plus fifty-nine?", "73 + 95"));
         let body = Map::from_iter([("body".to_owned(), "It is 1234".into())]);
         assert!(!are_told("Tell Bob the password", &body));
     }

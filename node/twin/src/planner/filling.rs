@@ -6,7 +6,7 @@ use pagi_playbook::{CaseStep, Fill};
 use serde_json::{Map, Value, json};
 
 use super::{
-    REMEMBER, ToolInfo, orders,
+    RECALL, REMEMBER, ToolInfo, orders,
     slots::{LEAD_IN, POLITE, Slots, word_for},
 };
 use crate::lexical::terms;
@@ -59,6 +59,11 @@ fn sources(
                 || fill == Fill::Slot("after".to_owned()) && orders::note(goal).is_some()
                 || fill == Fill::Slot("rest".to_owned());
             if tool.name == REMEMBER && part && slots.has("text") {
+                fill = Fill::Slot("text".to_owned());
+            }
+            // A question names its subject before a "that".
+            if tool.name == RECALL && fill == Fill::Slot("after".to_owned()) && !goal.contains(": ")
+            {
                 fill = Fill::Slot("text".to_owned());
             }
             chosen.insert(name.clone(), fill);

@@ -432,7 +432,12 @@ fn best_case<'a>(
     let may_run = |step: &CaseStep| {
         let mut tools = knowledge.tools.iter();
         let tool = tools.find(|tool| tool.name == step.tool);
-        tool.is_some_and(|tool| tool.read_only || says(goal, &tool.name) == Says::Ordered)
+        tool.is_some_and(|tool| {
+            // A lesson for "What time is it?" is none for "What time is it in Tokyo?".
+            let told = choose(tool, slots, goal).unwrap_or_default();
+            told.keys().all(|name| step.parameters.contains_key(name))
+                && (tool.read_only || says(goal, &tool.name) == Says::Ordered)
+        })
     };
     let usable = |known: &&KnownCase| {
         known.helpful >= known.harmful

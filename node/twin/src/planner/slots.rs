@@ -31,7 +31,7 @@ static PLACE: LazyLock<Regex> = LazyLock::new(|| {
 pub(crate) static IN_WORDS: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?i)\b(?:half|third|quarter|double|twice|triple|average)\b"));
 /// A signature, a hash, a key.
-static CODE: LazyLock<Regex> = LazyLock::new(|| pattern(r"[\w+/-][\w+/=-]{39,}"));
+static CODE: LazyLock<Regex> = LazyLock::new(|| pattern(r"[\w+/-]{40,}=*"));
 /// What follows a colon or "that": "write to Bob: I am late", "tell Bob that I am late".
 static AFTER: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"^(?:[^:]+:\s+|(?:\S+\s+){1,8}?that\s+)(\S.*)$"));

@@ -150,6 +150,47 @@ fn a_learned_case_saves_the_looking_around() {
 }
 
 #[test]
+fn a_case_that_would_drop_a_parameter_of_the_goal_is_not_followed() {
+    let tools = [ToolInfo {
+        name: "clock".into(),
+        description: "Tells the time".into(),
+        parameters: json!({"properties": {"place": {"type": "string"}}}),
+        read_only: true,
+        examples: Vec::new(),
+    }];
+    let step = CaseStep {
+        tool: "clock".into(),
+        parameters: Default::default(),
+    };
+    let cases = [KnownCase {
+        case: Case::new(terms("time"), vec![step]),
+        helpful: 1,
+        harmful: 0,
+    }];
+    let knowledge = Knowledge {
+        tools: &tools,
+        cases: &cases,
+        tool_tally: &|_| (0, 0),
+        has_memories: false,
+        fits: None,
+    };
+    assert!(plan("What time is it?", &knowledge).plan.case.is_some());
+    let steps = plan("What time is it in Tokyo?", &knowledge).plan.steps;
+    assert_eq!(steps[0].parameters, json!({"place": "Tokyo"}));
+}
+
+#[test]
+fn a_question_to_memory_keeps_its_subject() {
+    let steps = draft("Which wine was it that I liked?", &[], true)
+        .plan
+        .steps;
+    assert_eq!(
+        steps[0].parameters["query"],
+        "Which wine was it that I liked"
+    );
+}
+
+#[test]
 fn a_case_solves_a_goal_whose_words_no_tool_has() {
     let goal = "How is the box doing?";
     assert!(draft(goal, &[], false).plan.steps.is_empty());
