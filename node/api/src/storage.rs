@@ -83,6 +83,9 @@ pub struct NewFriend {
     pub name: String,
     /// Bytes on disk that the friend's pins may take.
     pub quota: u64,
+    /// Ends the friend's token and makes another. The pins stay.
+    #[serde(default)]
+    pub new_token: bool,
     /// Where to serve all friends from now on, `IP:PORT`. Unless given: as before, or at first a free port
     /// on this machine's address in the local network.
     #[serde(default)]
@@ -210,7 +213,7 @@ pub trait Storage: Send + Sync {
     async fn unpin_remote(&self, service: &str, cid: &str) -> Result<Vec<RemotePin>, ApiError>;
     /// Where friends are served; none without friends.
     async fn listen(&self) -> Option<SocketAddr>;
-    /// Lets a friend pin here, and gives the token if the friend is new. All friends are served at `listen`
+    /// Lets a friend pin here, and gives the token if it is new. All friends are served at `listen`
     /// from now on.
     async fn add_friend(
         &self,

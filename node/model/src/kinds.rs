@@ -241,15 +241,16 @@ mod tests {
 
     #[test]
     fn words_tell_apart_what_is_about_the_same_thing() {
-        let (dentist, car) = ([1.0, 0.3, 0.0], [1.0, 0.0, 0.3]);
+        let dentist = |words: &str| text(words, [1.0, 0.3, 0.0]);
         let kinds = Kinds::learn(
             vec![
-                ("ask".to_owned(), text("When is the dentist?", dentist)),
-                ("tell".to_owned(), text("Note that the car is red", car)),
+                ("ask".to_owned(), dentist("When is the dentist?")),
+                ("tell".to_owned(), dentist("Note that the dentist moved")),
             ],
             Vec::new(),
         );
-        let scores = kinds.scores(&text("Note that the dentist moved", dentist));
-        assert!(scores["tell"] > scores["ask"], "{scores:?}");
+        let asked = kinds.scores(&dentist("When is my check-up?"));
+        let told = kinds.scores(&dentist("Note that my check-up is at 9"));
+        assert!(asked["ask"] > asked["tell"] && told["tell"] > told["ask"]);
     }
 }

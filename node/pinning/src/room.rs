@@ -373,6 +373,9 @@ impl Storage for Pinning {
         check_name(&friend.name)?;
         let token = format!("pin_{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple());
         let mut state = self.state.lock().await;
+        if friend.new_token {
+            state.service.end_token(&friend.name);
+        }
         let is_new = state.service.set_friend(&friend.name, &token, friend.quota);
         state.settings.listen = Some(listen.to_string());
         self.save(&mut state, true).await?;

@@ -164,10 +164,17 @@ impl Service {
         self.friends.iter().map(view).collect()
     }
 
-    /// Sets a friend's quota. Whether the friend is new, and so got `token`.
+    /// Ends a friend's token, so that [`Service::set_friend`] sets another.
+    pub(crate) fn end_token(&mut self, name: &str) {
+        if let Some(friend) = self.friends.get_mut(name) {
+            friend.token.clear();
+        }
+    }
+
+    /// Sets a friend's quota. Whether the friend had no token, and so got `token`.
     pub(crate) fn set_friend(&mut self, name: &str, token: &str, quota: u64) -> bool {
-        let is_new = !self.friends.contains_key(name);
         let friend = self.friends.entry(name.to_owned()).or_default();
+        let is_new = friend.token.is_empty();
         if is_new {
             friend.token = hash(token);
         }

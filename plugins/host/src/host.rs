@@ -235,7 +235,7 @@ impl ToolHost {
         let failure = result.as_ref().err().filter(|error| {
             entry.spec.source != ToolSource::Native
                 && matches!(
-                    error,
+                    error.cause(),
                     ToolError::Unreachable { .. } | ToolError::Timeout { .. }
                 )
         });

@@ -67,6 +67,9 @@ pub enum FriendCommand {
         /// Room for the friend's pins, such as 5GB
         #[arg(long, value_name = "SIZE", value_parser = size)]
         quota: u64,
+        /// End the friend's token and make another; the pins stay
+        #[arg(long)]
+        new_token: bool,
         /// Where all friends are served [default: as before, or a free port in the local network]
         #[arg(long, value_name = "IP:PORT")]
         listen: Option<String>,
@@ -225,17 +228,18 @@ pub(super) async fn friend(
         FriendCommand::Add {
             name,
             quota,
+            new_token,
             listen,
         } => {
-            let friend = json!({"name": name, "quota": quota, "listen": listen});
+            let friend =
+                json!({"name": name, "quota": quota, "new_token": new_token, "listen": listen});
             let access: Value = client.post("/storage/friends", &friend).await?;
             let field = |name| (name, access[name].as_str().unwrap_or_default().to_owned());
             if access["token"].is_null() {
                 let text = render::fields(&[field("endpoint"), ("quota", bytes(quota))]);
                 show(ctx, access, text)?;
                 ctx.note(&format!(
-                    "{name} keeps the same token. For a new one, run `pagi ipfs friend rm {name}`, which \
-                     removes the pins too, and add the friend again."
+                    "{name} keeps the same token; --new-token makes another."
                 ));
                 return Ok(());
             }

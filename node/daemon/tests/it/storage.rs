@@ -86,7 +86,7 @@ async fn a_friend_pins_within_a_quota_and_reaches_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_friend_keeps_the_token_until_removed() {
+async fn a_friend_keeps_the_token_until_another_is_asked_for() {
     let home = Home::new();
     let node = home.start().await;
     let befriend = async |quota: &str| {
@@ -112,8 +112,16 @@ async fn a_friend_keeps_the_token_until_removed() {
     assert_eq!(node.get("/storage").await["friends"][0]["quota"], 2_000_000);
     assert_eq!(status(&second, &first["token"]).await, 200);
 
-    home.json(&["ipfs", "friend", "rm", "anna"]).await;
-    let third = befriend("--quota=1MB").await;
+    let third = home
+        .json(&[
+            "ipfs",
+            "friend",
+            "add",
+            "anna",
+            "--quota=1MB",
+            "--new-token",
+        ])
+        .await;
     assert_eq!(status(&third, &first["token"]).await, 401);
     assert_eq!(status(&third, &third["token"]).await, 200);
 }

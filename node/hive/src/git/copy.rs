@@ -415,5 +415,7 @@ pub(super) fn without_password(text: &str, remote: &str) -> String {
         Some(login) if !login.is_empty() => text.replace(login, "…"),
         _ => text.to_owned(),
     };
-    text.chars().take(500).collect()
+    // Git names the cause last.
+    let surplus = text.chars().count().saturating_sub(500);
+    text.chars().skip(surplus).collect()
 }

@@ -115,7 +115,7 @@ const EXACT: [&str; 9] = [
     "place",
 ];
 /// Slots that hold a text, which is what is meant where one is needed.
-const TEXTS: [&str; 2] = ["quoted", "after"];
+pub(super) const TEXTS: [&str; 2] = ["quoted", "after"];
 
 /// What a goal tells of a call without doubt.
 #[derive(Clone, Debug, Default, PartialEq)]

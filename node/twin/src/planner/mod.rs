@@ -237,14 +237,17 @@ fn handed_over(goal: &str, slots: &Slots, tools: &[ToolInfo]) -> Option<CaseStep
         .collect::<Vec<_>>()
         .join("_")
         .to_lowercase();
-    let is_whole = name.contains('_') && !behind.contains(char::is_alphanumeric);
+    let is_whole =
+        name.contains('_') && !behind.contains(|c: char| c.is_alphanumeric() || c == '?');
     let tool = tools.iter().find(|tool| is_whole && tool.name == name)?;
     let [Value::String(needed)] = tool.parameters["required"].as_array()?.as_slice() else {
         return None;
     };
     let mut parameters = choose(tool, slots, head).ok()?;
-    parameters.insert(needed.clone(), Fill::Slot(slot.to_owned()));
-    let takes_text = tool.parameters["properties"][needed]["type"] == "string";
+    let before = parameters.insert(needed.clone(), Fill::Slot(slot.to_owned()));
+    // An address or a path is no text: it is found as what it is.
+    let takes_text = tool.parameters["properties"][needed]["type"] == "string"
+        && matches!(before, Some(Fill::Slot(slot)) if filling::TEXTS.contains(&slot.as_str()));
     takes_text.then_some(CaseStep {
         tool: name,
         parameters,

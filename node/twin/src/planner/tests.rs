@@ -101,7 +101,11 @@ fn a_text_that_is_handed_to_a_tool_goes_there_whatever_it_is_about() {
             assert_eq!(calls, [("ask_bob", &json!({"text": text}))], "{goal}");
         }
     }
-    for goal in ["Never ask bob \"Hello\"", "Ask bob \"Hello\" tomorrow"] {
+    for goal in [
+        "Never ask bob \"Hello\"",
+        "Ask bob \"Hello\" tomorrow",
+        "Ask bob \"Hello\"?",
+    ] {
         assert!(
             !names(&plan(goal, &knowledge)).contains(&"ask_bob"),
             "{goal}"
@@ -175,8 +179,10 @@ fn a_case_that_would_drop_a_parameter_of_the_goal_is_not_followed() {
         fits: None,
     };
     assert!(plan("What time is it?", &knowledge).plan.case.is_some());
-    let steps = plan("What time is it in Tokyo?", &knowledge).plan.steps;
-    assert_eq!(steps[0].parameters, json!({"place": "Tokyo"}));
+    assert_eq!(
+        plan("What time is it in Tokyo?", &knowledge).plan.case,
+        None
+    );
 }
 
 #[test]

@@ -43,6 +43,7 @@ async fn a_bridge_outlives_its_crash_bad_settings_and_a_restart_until_it_is_remo
         matches!(lost.cause(), ToolError::Unreachable { .. }),
         "{lost:?}"
     );
+    assert!(host.unreachable("ping").is_some());
     let mut state = bridges.running.lock().await["test"].state.clone();
     let back = state.wait_for(|(_, fault)| fault.is_none());
     tokio::time::timeout(Duration::from_secs(60), back)
