@@ -254,7 +254,7 @@ def gone(hub, node):
     hub.during_write = hub.kill
     answer = node.deploy()
     check("server killed in mid-call: the call fails and names the hub",
-          fails(answer, hub.url) and hub.server.poll() is not None, answer)
+          fails(answer, hub.url) and soon(lambda: hub.server.poll() is not None), answer)
     status = node.tool("rollout_status")
     check("the status is still told, with the problem",
           status.get("stage") == "canary" and status["problem"]["kind"] == "unreachable", status)
@@ -336,7 +336,8 @@ def following(hub, node, agents, pod):
         check(f"a rollback takes the new rule and lesson away{again}", node.reaches("rolled_back") and pod.has(first))
 
     node.push(critique="Another prompt", updated_playbook={"instructions": {"system_prompt": f"Always {RED_LINE}."}})
-    node.deploy("lab", watch_s=20)
+    # A pod that is unready before the first look counts as not ready yet, until the timeout.
+    node.deploy("lab", watch_s=20, timeout_s=30)
     status = node.reaches("rolled_back")
     check("a playbook that the node refuses makes it unready, and is rolled back by itself",
           status and pod.has(first), node.tool("rollout_status"))
