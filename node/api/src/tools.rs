@@ -1,6 +1,6 @@
 //! The tool gateway.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{collections::BTreeMap, ops::Deref, path::PathBuf, sync::Arc};
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -11,6 +11,65 @@ use crate::{
     approvals::{AnswerApproval, Approval, Approvals, ToolRule},
     mcp::{AddMcpServer, McpServer},
 };
+
+/// A request that a tool is for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Example {
+    /// What somebody says.
+    pub request: String,
+    /// The parameters of the call that does it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parameters: Option<Value>,
+}
+
+/// A tool's examples. Clones share them, since each goal copies the list of tools.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<Example>", into = "Vec<Example>")]
+pub struct Examples(Arc<[Example]>);
+
+impl Examples {
+    /// The examples of `tool` in a table. Each of its lines has the name of a tool, a request and, where they are
+    /// told, the parameters as JSON, with tabs between them.
+    #[must_use]
+    pub fn in_table(table: &str, tool: &str) -> Self {
+        let example = |line: &str| {
+            let mut cells = line.strip_prefix(tool)?.strip_prefix('\t')?.split('\t');
+            Some(Example {
+                request: cells.next()?.to_owned(),
+                parameters: cells
+                    .next()
+                    .and_then(|json| serde_json::from_str(json).ok()),
+            })
+        };
+        table.lines().filter_map(example).collect()
+    }
+}
+
+impl Deref for Examples {
+    type Target = [Example];
+
+    fn deref(&self) -> &[Example] {
+        &self.0
+    }
+}
+
+impl FromIterator<Example> for Examples {
+    fn from_iter<I: IntoIterator<Item = Example>>(examples: I) -> Self {
+        Self(examples.into_iter().collect())
+    }
+}
+
+impl From<Vec<Example>> for Examples {
+    fn from(examples: Vec<Example>) -> Self {
+        Self(examples.into())
+    }
+}
+
+impl From<Examples> for Vec<Example> {
+    fn from(examples: Examples) -> Self {
+        examples.to_vec()
+    }
+}
 
 /// The `tool` of `POST /register_tool`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]

@@ -507,7 +507,7 @@ mod tests {
             description: "Calculates".into(),
             parameters: json!({}),
             read_only: true,
-            examples: Vec::new(),
+            examples: Default::default(),
         };
         let memories = memories.iter().zip(1..).map(|((role, content), seq)| {
             let (id, ts) = (format!("m{seq}"), String::new());

@@ -173,7 +173,7 @@ impl Mind {
         let mut known = self.known(guard.take(), model)?;
         let abouts: Vec<String> = tools.iter().map(about).collect();
         let abouts_mean = self.meanings(&mut known, &abouts).await?;
-        let requests = tools.iter().flat_map(|tool| &tool.examples);
+        let requests = tools.iter().flat_map(|tool| tool.examples.iter());
         let requests: Vec<&str> = requests.map(|one| one.request.as_str()).collect();
         let counts = tools.iter().map(|tool| (&tool.name, tool.examples.len()));
         let now = number((&abouts, &requests, counts.collect::<Vec<_>>()));

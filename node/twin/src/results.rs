@@ -97,7 +97,7 @@ impl Results {
             parameters: json!({"type": "object", "required": ["result", "from"],
                 "properties": {"result": {"type": "integer"}, "from": {"type": "integer"}}}),
             read_only: true,
-            examples: Vec::new(),
+            examples: Default::default(),
         })
     }
 

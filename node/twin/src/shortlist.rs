@@ -189,7 +189,7 @@ fn shortened(tool: &ToolInfo, detail: Detail) -> ToolInfo {
         description,
         parameters,
         read_only: tool.read_only,
-        examples: Vec::new(),
+        examples: Default::default(),
     }
 }
 
@@ -270,6 +270,6 @@ fn search_tool(tools: &[&ToolInfo], named: &[&ToolInfo]) -> ToolInfo {
         ),
         parameters: json!({"type": "object", "required": ["query"], "properties": {"query": {"type": "string"}}}),
         read_only: true,
-        examples: Vec::new(),
+        examples: Default::default(),
     }
 }

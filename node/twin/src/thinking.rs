@@ -297,7 +297,7 @@ impl Mind {
             description: tool.description.clone(),
             parameters: tool.parameters.clone(),
             read_only: true,
-            examples: Vec::new(),
+            examples: Default::default(),
         });
         let question = Question {
             messages: &opening(&system, context, attachments::message(&request.input, &[])),

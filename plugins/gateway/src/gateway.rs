@@ -242,7 +242,7 @@ impl Gateway {
             },
             owner_twin: request.twin_id,
             source: ToolSource::Registered,
-            examples: Vec::new(),
+            examples: Default::default(),
         };
         let _registering = self.registering.lock().await;
         let before = self.host.get(&spec.name);

@@ -259,7 +259,7 @@ fn tool_spec(manifest: &Manifest, tool: ManifestTool, plugin_url: String) -> Too
             name: manifest.name.clone(),
             version: manifest.version.clone(),
         },
-        examples: Vec::new(),
+        examples: Default::default(),
     }
 }
 

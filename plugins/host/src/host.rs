@@ -58,7 +58,7 @@ impl ToolHost {
     pub fn new(config: HostConfig) -> Result<Self, ToolError> {
         Ok(Self {
             inner: Arc::new(Inner {
-                web: Web::new(&config)?,
+                web: Web::new(&config),
                 components: Arc::new(ComponentRuntime::new(&config)),
                 powers: Mutex::default(),
                 wasm: WasmRuntime::new(config.wasm.clone())?,
@@ -340,7 +340,7 @@ impl ToolHost {
                 let repeatable = entry.spec.annotations.repeatable();
                 http::check_literal(url, inner.config.address_check.as_ref())?;
                 http::post(
-                    &inner.web.client,
+                    &inner.web.client()?,
                     &inner.config.http,
                     url,
                     repeatable,

@@ -2,6 +2,7 @@
 
 use crate::ToolError;
 use async_trait::async_trait;
+use pagi_api::tools::Examples;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use url::Url;
@@ -39,37 +40,8 @@ pub struct ToolSpec {
     pub source: ToolSource,
     /// What people say when they want it. A planner finds a tool by requests like these better than by its
     /// description.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub examples: Vec<Example>,
-}
-
-/// A request that a tool is for.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Example {
-    /// What somebody says.
-    pub request: String,
-    /// The parameters of the call that does it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub parameters: Option<Value>,
-}
-
-impl Example {
-    /// The examples of `tool` in a table. Each of its lines has the name of a tool, a request and, where they are
-    /// told, the parameters as JSON, with tabs between them.
-    #[must_use]
-    pub fn in_table(table: &str, tool: &str) -> Vec<Self> {
-        let lines = table.lines().map(|line| line.split('\t'));
-        let examples = lines.filter_map(|mut cells| {
-            (cells.next()? == tool).then_some(())?;
-            Some(Self {
-                request: cells.next()?.to_owned(),
-                parameters: cells
-                    .next()
-                    .and_then(|json| serde_json::from_str(json).ok()),
-            })
-        });
-        examples.collect()
-    }
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    pub examples: Examples,
 }
 
 impl ToolSpec {
@@ -88,14 +60,14 @@ impl ToolSpec {
             annotations: Annotations::default(),
             owner_twin: None,
             source: ToolSource::Native,
-            examples: Vec::new(),
+            examples: Default::default(),
         }
     }
 
-    /// The same spec with the requests that a table has for it, as [`Example::in_table`] reads them.
+    /// The same spec with the requests that a table has for it, as [`Examples::in_table`] reads them.
     #[must_use]
     pub fn with_examples(mut self, table: &str) -> Self {
-        self.examples = Example::in_table(table, &self.name);
+        self.examples = Examples::in_table(table, &self.name);
         self
     }
 

@@ -1,5 +1,7 @@
 //! Reading from the web under the egress rules.
 
+use std::sync::{Arc, OnceLock};
+
 use pagi_policy::{Egress, check_url};
 use reqwest::{Client, header};
 use url::Url;
@@ -12,7 +14,8 @@ const MAX_PAGE_BYTES: usize = 2 << 20;
 /// An HTTP client that reaches only what the egress rules allow.
 #[derive(Clone, Debug)]
 pub struct Web {
-    pub(crate) client: Client,
+    /// Made at its first use, since it reads all certificates of the system.
+    client: Arc<OnceLock<Result<Client, ToolError>>>,
     egress: Egress,
     limits: HttpLimits,
     address_check: Option<AddressCheck>,
@@ -30,13 +33,18 @@ pub struct Page {
 }
 
 impl Web {
-    pub(crate) fn new(config: &HostConfig) -> Result<Self, ToolError> {
-        Ok(Self {
-            client: http::client(&config.http, config.address_check.as_ref())?,
+    pub(crate) fn new(config: &HostConfig) -> Self {
+        Self {
+            client: Arc::default(),
             egress: config.egress.clone(),
             limits: config.http.clone(),
             address_check: config.address_check.clone(),
-        })
+        }
+    }
+
+    pub(crate) fn client(&self) -> Result<Client, ToolError> {
+        let made = || http::client(&self.limits, self.address_check.as_ref());
+        self.client.get_or_init(made).clone()
     }
 
     /// A client for `url`. It follows no redirects.
@@ -45,7 +53,7 @@ impl Web {
     /// [`ToolError::Denied`] if the rules forbid the address.
     pub fn client_for(&self, url: &str) -> Result<Client, ToolError> {
         check_url(url, &self.egress).map_err(|refusal| ToolError::denied(refusal.to_string()))?;
-        Ok(self.client.clone())
+        self.client()
     }
 
     /// Like [`Web::client_for`], with a connection pool of its own that closes when the client is dropped.
@@ -53,7 +61,7 @@ impl Web {
     /// # Errors
     /// Those of [`Web::client_for`].
     pub fn own_client_for(&self, url: &str) -> Result<Client, ToolError> {
-        self.client_for(url)?;
+        check_url(url, &self.egress).map_err(|refusal| ToolError::denied(refusal.to_string()))?;
         http::client(&self.limits, self.address_check.as_ref())
     }
 

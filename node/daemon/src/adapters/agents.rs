@@ -85,8 +85,8 @@ impl Host for Twins {
             is_common: tool.source == ToolSource::Native,
             examples: tool
                 .examples
-                .into_iter()
-                .map(|example| example.request)
+                .iter()
+                .map(|example| example.request.clone())
                 .collect(),
             id: tool.name,
             description: tool.description,

@@ -11,7 +11,7 @@ use pagi_builtin_tools::FILE_TOOLS;
 use pagi_gateway::{RUN_SCRIPT, real_name};
 use pagi_plugin_host::{ToolSource, ToolSpec};
 use pagi_twin::{
-    planner::{Example, ToolInfo, answer::CallFailure, is_question, parts::only_asks},
+    planner::{ToolInfo, answer::CallFailure, is_question, parts::only_asks},
     ports::{CallFacts, Risk, SCHEDULE_GOAL, Tools},
 };
 use serde_json::Value;
@@ -136,14 +136,7 @@ pub(super) fn info(spec: ToolSpec) -> ToolInfo {
         parameters: spec.parameters,
         // What a server says of its tools is a hint, and speaks of its subject rather than of this machine.
         read_only: spec.annotations.read_only && !matches!(spec.source, ToolSource::Server { .. }),
-        examples: spec
-            .examples
-            .into_iter()
-            .map(|example| Example {
-                request: example.request,
-                parameters: example.parameters,
-            })
-            .collect(),
+        examples: spec.examples,
     }
 }
 

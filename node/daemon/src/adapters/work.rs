@@ -424,7 +424,7 @@ mod tests {
             description: description.to_owned(),
             parameters: json!({"type": "object", "properties": {}}),
             read_only: true,
-            examples: Vec::new(),
+            examples: Default::default(),
         };
         let tools = [
             tool("tide_table", "Reads the tide table of a harbour"),

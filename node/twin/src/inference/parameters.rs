@@ -83,7 +83,7 @@ fn conversation(tool: &ToolInfo, request: &str) -> Vec<Value> {
         say("user", &about),
         say("assistant", "Ready."),
     ];
-    for example in &tool.examples {
+    for example in tool.examples.iter() {
         if let Some(parameters) = &example.parameters {
             messages.push(say("user", &example.request));
             messages.push(say("assistant", &spaced(parameters)));

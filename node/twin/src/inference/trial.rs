@@ -60,7 +60,8 @@ fn calculator() -> ToolInfo {
         examples: vec![Example {
             request: "How much is 4 plus 5?".into(),
             parameters: Some(json!({"expression": "4 + 5"})),
-        }],
+        }]
+        .into(),
     }
 }
 

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use pagi_api::goal::{Plan, PlannedStep};
+use pagi_api::{
+    goal::{Plan, PlannedStep},
+    tools::Examples,
+};
 use pagi_playbook::{Case, CaseStep};
 use serde_json::Value;
 
@@ -20,16 +23,7 @@ pub struct ToolInfo {
     /// It changes nothing, so it may be tried on a guess.
     pub read_only: bool,
     /// Requests that it is for.
-    pub examples: Vec<Example>,
-}
-
-/// A request that a tool is for.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Example {
-    /// What somebody says.
-    pub request: String,
-    /// The parameters of the call that does it.
-    pub parameters: Option<Value>,
+    pub examples: Examples,
 }
 
 /// How well tools fit a goal by what it means: about 2 where they are for just that, about 0 where not at all.

@@ -383,7 +383,7 @@ mod tests {
             description: String::new(),
             parameters: schema,
             read_only: true,
-            examples: Vec::new(),
+            examples: Default::default(),
         };
         let goal = "calculate 2 + 2";
         let chosen = choose(&tool, &Slots::parse(goal), goal).unwrap();
@@ -419,7 +419,7 @@ mod tests {
             parameters: json!({"type": "object", "required": ["content"],
                 "properties": {"content": {"type": "string"}}}),
             read_only: false,
-            examples: Vec::new(),
+            examples: Default::default(),
         };
         for (goal, kept) in [
             (
@@ -448,7 +448,7 @@ mod tests {
             parameters: json!({"type": "object", "required": ["did"],
                 "properties": {"did": {"type": "string", "description": "the twin's own DID"}}}),
             read_only: true,
-            examples: Vec::new(),
+            examples: Default::default(),
         };
         let goal = "Show my inbox";
         let step = CaseStep {
@@ -472,7 +472,7 @@ mod tests {
             parameters: json!({"type": "object", "required": ["name"],
                 "properties": {"name": {"type": "string"}}}),
             read_only: false,
-            examples: Vec::new(),
+            examples: Default::default(),
         };
         for (goal, name) in [
             ("Greet Ada", "Ada"),

@@ -143,7 +143,7 @@ mod tests {
             parameters: json!({"type": "object", "required": ["text"],
                 "properties": {"text": {"type": "string"}}}),
             read_only,
-            examples: Vec::new(),
+            examples: Default::default(),
         }
     }
 

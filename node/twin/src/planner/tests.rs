@@ -11,7 +11,7 @@ fn tools() -> Vec<ToolInfo> {
         description: description.into(),
         parameters,
         read_only,
-        examples: Vec::new(),
+        examples: Default::default(),
     };
     let text = |name: &str| json!({"type": "object", "properties": {name: {"type": "string"}}, "required": [name]});
     vec![
@@ -78,7 +78,7 @@ fn a_text_that_is_handed_to_a_tool_goes_there_whatever_it_is_about() {
         description: "Asks the agent Bob".into(),
         parameters: json!({"properties": {"text": {"type": "string"}}, "required": ["text"]}),
         read_only: false,
-        examples: Vec::new(),
+        examples: Default::default(),
     });
     let knowledge = Knowledge {
         tools: &tools,
@@ -160,7 +160,7 @@ fn a_case_that_would_drop_a_parameter_of_the_goal_is_not_followed() {
         description: "Tells the time".into(),
         parameters: json!({"properties": {"place": {"type": "string"}}}),
         read_only: true,
-        examples: Vec::new(),
+        examples: Default::default(),
     }];
     let step = CaseStep {
         tool: "clock".into(),

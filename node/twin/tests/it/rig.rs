@@ -74,7 +74,7 @@ impl Tools for Toolbox {
             description: description.into(),
             parameters,
             read_only,
-            examples: Vec::new(),
+            examples: Default::default(),
         };
         let text = |name: &str| json!({"type": "object", "properties": {name: {"type": "string"}}, "required": [name]});
         vec![

@@ -71,7 +71,7 @@ fn tool(name: &str, plugin_url: &str, endpoint: &str) -> ToolSpec {
         annotations: Annotations::default(),
         owner_twin: None,
         source: ToolSource::Registered,
-        examples: Vec::new(),
+        examples: Default::default(),
     }
 }
 

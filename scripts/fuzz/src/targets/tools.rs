@@ -130,7 +130,7 @@ fn spec(plugin_url: &str, endpoint: &str) -> ToolSpec {
         annotations: Annotations::default(),
         owner_twin: None,
         source: ToolSource::Registered,
-        examples: Vec::new(),
+        examples: Default::default(),
     }
 }
 
