@@ -100,6 +100,8 @@ impl Running {
 
 async fn open(data_dir: &Path, config: &Config) -> Result<(Arc<PagiNode>, Waiting), CliError> {
     let started = Instant::now();
+    // Before any room makes an HTTP client.
+    pagi_egress::choose_cryptography();
     let (base, keys) = Base::open(data_dir, config).await?;
     let (me, store) = (base.identity.did(), base.store.clone());
     let (swarm, delivered) = base.swarm(&keys).await?;
