@@ -139,7 +139,7 @@ struct Problems {
 
 /// One thing to bring to the repository.
 enum Job {
-    /// The playbook, asked for when it had this head, and who is told how it ended.
+    /// The playbook's head at the time of the request, and where to send the result.
     Playbook(Cid, oneshot::Sender<Result<(), GitError>>),
     Lesson(Box<Lesson>),
 }

@@ -67,7 +67,7 @@ proptest! {
         prop_assert!(SwarmBlock::open(&bytes).is_err());
     }
 
-    /// Whatever the order in which uses are heard, all arrive at the same members.
+    /// All nodes get the same members, in whichever order the uses arrive.
     #[test]
     fn the_order_of_hearing_does_not_matter(
         times in proptest::collection::vec(0u64..50, 10),

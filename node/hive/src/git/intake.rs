@@ -241,7 +241,7 @@ impl Worker {
         let file = self.copy.find(tip, PLAYBOOK).await?;
         let edited = self.document(file.as_ref()).await?;
         let wanted = edited.and_then(|edited| change::wanted(old.as_ref(), &edited, state));
-        // A refusal is told when that change has its turn.
+        // A refusal is reported when that change is processed.
         let Ok(mut delta) = wanted else {
             return Ok(());
         };

@@ -265,7 +265,7 @@ impl<'a> Base<'a> {
         .map_err(|error| cannot("the tasks of the swarm", &error, RESTORE))
     }
 
-    /// The notices of the swarm, and whom this node believes.
+    /// The swarm's announcements, and the authorities that this node trusts.
     pub(super) async fn board(
         &self,
         swarm: &Swarm,
@@ -385,7 +385,7 @@ pub(super) fn warn_of_settings(config: &Config, gateway: &Gateway) {
     }
 }
 
-/// A node that has somebody to look for expects an MO there, and gives it time to be heard of.
+/// A node with known peers waits for their MO before it starts an election.
 fn election(expected: bool) -> ElectionConfig {
     const JOIN_MS: u64 = 8_000;
     ElectionConfig {

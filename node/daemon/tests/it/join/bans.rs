@@ -49,7 +49,7 @@ async fn bans_are_kept_over_restarts_and_taken_back() {
     );
     assert_eq!(network["limits"]["max_connections"], 256, "{network}");
     let metrics = one.http.get("/metrics").await.text().to_owned();
-    // What is limited stands beside what is in use, in both places.
+    // Both places show the limits together with the usage.
     for (limit, used) in [
         ("max_connections_per_peer", "connections"),
         ("max_connections_per_ip", "refused_connections"),

@@ -154,7 +154,7 @@ async fn each_invitation_that_does_not_hold_is_refused_for_its_own_reason() {
     standing(&member, "member").await;
     let second = join(&two, &link).await;
 
-    // A node that belongs to another swarm is told so, and belongs to it still.
+    // A node of another swarm gets an error and stays in that swarm.
     // For somebody else: refused here, and by the gate where the file was taken over.
     let owner = Home::new();
     let thief = Home::new();

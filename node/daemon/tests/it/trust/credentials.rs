@@ -9,7 +9,7 @@ async fn a_node_that_never_heard_of_an_issuer_asks_whether_a_credential_was_revo
     let between = homes[1].launch().bootstrap(&issuer).start().await;
     issuer.twin().await;
     let subject = between.ready.did.clone();
-    // Nothing of it is told to the swarm.
+    // None of it is published to the swarm.
     let issue = async |claim: &[&str]| {
         let issue = [&["cred", "issue", &subject], claim].concat();
         homes[0].json(&issue).await
