@@ -1,7 +1,8 @@
 """Tool calls of the node's engine and of llama-cpp-python's chat handler, on the same model and cases.
 
 Cases and checker are those of the Berkeley Function Calling Leaderboard (PyPI `bfcl-eval`): the five non-live
-categories for Python, evenly spaced cases of each. Both sides run at the same time.
+categories for Python, evenly spaced cases of each. Both sides run at the same time, for hours on a small machine;
+with `--journal` a run that was stopped goes on where it was.
 """
 
 import collections
@@ -9,6 +10,7 @@ import concurrent.futures
 import json
 import pathlib
 import sys
+import time
 import types
 
 import bfcl_eval
@@ -87,16 +89,30 @@ def theirs(options):
 def score(side, calls, options):
     """Right cases by category. A request that fails counts as wrong."""
     right = collections.Counter()
+    earlier = {one["id"]: one for one in lines(options.journal) if one["side"] == side} if options.journal else {}
     for category, case, answers in cases(options.cases, options.offset):
-        try:
-            made = calls(case)
-            is_right = not made if answers is None else ast_checker(
-                case["function"], made, answers, Language.PYTHON, category, "model")["valid"]
-        except (Unreachable, ValueError) as error:
-            made, is_right = str(error), False
-        right[category] += is_right
-        print(json.dumps({"side": side, "id": case["id"], "right": is_right, "calls": made}), file=sys.stderr, flush=True)
+        result = earlier.get(case["id"]) or {"side": side, "id": case["id"], **attempt(calls, category, case, answers)}
+        right[category] += result["right"]
+        if case["id"] not in earlier:
+            print(json.dumps(result), file=sys.stderr, flush=True)
+            if options.journal:
+                with options.journal.open("a") as journal:
+                    journal.write(json.dumps(result) + "\n")
     return right
+
+
+def attempt(calls, category, case, answers):
+    started = time.monotonic()
+    try:
+        made = calls(case)
+        is_right = not made if answers is None else ast_checker(
+            case["function"], made, answers, Language.PYTHON, category, "model")["valid"]
+    except (Unreachable, ValueError) as error:
+        made, is_right = str(error), False
+    return {"right": is_right, "seconds": round(time.monotonic() - started), "calls": made}
+
+
+SIDES = {"pagi": ours, "llama-cpp-python": theirs}
 
 
 def main():
@@ -106,8 +122,13 @@ def main():
     parser.add_argument("--offset", type=int, default=0, help="another one gives other cases")
     parser.add_argument("--system", default="You are a helpful assistant. Call functions where they answer the question.",
                         help="the system message for llama-cpp-python")
+    parser.add_argument("--journal", type=pathlib.Path, help="keeps each result; cases that it has are not run again")
+    parser.add_argument("--only", choices=SIDES, help="fill the journal for one side, and compare nothing")
     options = parser.parse_args()
     rival.model_file(options.model, options.cache)
+    if options.only:
+        print(dict(SIDES[options.only](options)))
+        return
     with concurrent.futures.ProcessPoolExecutor(2) as pool:
         node, other = [side.result() for side in [pool.submit(ours, options), pool.submit(theirs, options)]]
     each = options.cases // len(CATEGORIES)
