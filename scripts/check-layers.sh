@@ -21,7 +21,9 @@ for pure in pagi-messages pagi-playbook pagi-election pagi-policy pagi-didcomm p
     without "$pure" tokio redb libp2p rust-ipfs wasmtime axum
 done
 without pagi-store libp2p rust-ipfs wasmtime axum
-without pagi-model libp2p rust-ipfs wasmtime axum redb pagi-store
+for engine in pagi-model pagi-inference; do
+    without "$engine" libp2p rust-ipfs wasmtime axum redb pagi-store
+done
 without pagi-twin libp2p rust-ipfs wasmtime axum
 without pagi-hive libp2p rust-ipfs wasmtime axum
 for room in pagi-a2a pagi-pinning pagi-work pagi-lending pagi-schedule pagi-update pagi-mcp-server pagi-trust pagi-replication; do

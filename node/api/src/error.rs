@@ -231,13 +231,8 @@ pub enum ApiError {
     #[error("{0}")]
     FoundersOnly(String),
     /// Only the Master Orchestrator can do it. 409.
-    #[error("{detail}")]
-    OrchestratorOnly {
-        /// What cannot be done here.
-        detail: String,
-        /// What to do on which node, where that is known.
-        next: Option<String>,
-    },
+    #[error("{0}")]
+    OrchestratorOnly(String),
     /// The swarm is a name alone. 409.
     #[error("{0}")]
     OpenSwarm(String),
@@ -327,7 +322,7 @@ impl ApiError {
             Self::Forbidden(_) | Self::FoundersOnly(_) | Self::Stopped { .. } => 403,
             Self::NotFound { .. } => 404,
             Self::Conflict(_)
-            | Self::OrchestratorOnly { .. }
+            | Self::OrchestratorOnly(_)
             | Self::OpenSwarm(_)
             | Self::FixedTool(_) => 409,
             Self::TooLarge(_) => 413,
@@ -347,7 +342,7 @@ impl ApiError {
             Self::Stopped { twin: true, .. } => Code::TwinStopped,
             Self::Stopped { .. } => Code::SwarmStopped,
             Self::FoundersOnly(_) => Code::FoundersOnly,
-            Self::OrchestratorOnly { .. } => Code::OrchestratorOnly,
+            Self::OrchestratorOnly(_) => Code::OrchestratorOnly,
             Self::OpenSwarm(_) => Code::OpenSwarm,
             Self::FixedTool(_) => Code::FixedTool,
             Self::Advised { error, .. } => error.code(),
@@ -389,9 +384,6 @@ impl ApiError {
                 };
             }
             Self::NotFound { what, .. } => what.words().1.unwrap_or(Code::NotFound.next()),
-            Self::OrchestratorOnly {
-                next: Some(next), ..
-            } => next,
             _ => self.code().next(),
         };
         Problem {

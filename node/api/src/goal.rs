@@ -5,6 +5,9 @@ use serde_json::Value;
 
 use crate::approvals::{Approval, Origin};
 
+/// The target of the spans that trace a goal. They hold names and outcomes, never what somebody wrote.
+pub const SPAN_TARGET: &str = "goal_spans";
+
 /// `POST /build` and `POST /pagi/context/build`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct BuildContext {

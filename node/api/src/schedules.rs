@@ -173,3 +173,14 @@ pub trait Schedules: Send + Sync {
     /// The newest runs of one schedule or of all, the newest first.
     async fn runs(&self, schedule: Option<u64>, limit: usize) -> Result<Vec<Run>, ApiError>;
 }
+
+/// An appointment that a goal asks to make.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Appointment {
+    /// As in "a meeting with Anna".
+    pub what: String,
+    /// When it begins, Unix seconds.
+    pub start_s: i64,
+    /// The goal names the time of day; otherwise that of `start_s` is a default.
+    pub has_hour: bool,
+}

@@ -1,6 +1,11 @@
 //! The tool gateway.
 
-use std::{collections::BTreeMap, ops::Deref, path::PathBuf, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    ops::Deref,
+    path::PathBuf,
+    sync::{Arc, OnceLock},
+};
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -23,25 +28,28 @@ pub struct Example {
 }
 
 /// A tool's examples. Clones share them, since each goal copies the list of tools.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(from = "Vec<Example>", into = "Vec<Example>")]
-pub struct Examples(Arc<[Example]>);
+pub struct Examples(Arc<Table>);
+
+#[derive(Debug, Default)]
+struct Table {
+    text: &'static str,
+    tool: String,
+    /// Read at their first use: a node without a model has none for them.
+    examples: OnceLock<Vec<Example>>,
+}
 
 impl Examples {
     /// The examples of `tool` in a table. Each of its lines has the name of a tool, a request and, where they are
     /// told, the parameters as JSON, with tabs between them.
     #[must_use]
-    pub fn in_table(table: &str, tool: &str) -> Self {
-        let example = |line: &str| {
-            let mut cells = line.strip_prefix(tool)?.strip_prefix('\t')?.split('\t');
-            Some(Example {
-                request: cells.next()?.to_owned(),
-                parameters: cells
-                    .next()
-                    .and_then(|json| serde_json::from_str(json).ok()),
-            })
-        };
-        table.lines().filter_map(example).collect()
+    pub fn in_table(text: &'static str, tool: &str) -> Self {
+        Self(Arc::new(Table {
+            text,
+            tool: tool.to_owned(),
+            examples: OnceLock::new(),
+        }))
     }
 }
 
@@ -49,19 +57,47 @@ impl Deref for Examples {
     type Target = [Example];
 
     fn deref(&self) -> &[Example] {
-        &self.0
+        let Table {
+            text,
+            tool,
+            examples,
+        } = &*self.0;
+        let example = |line: &str| {
+            let mut cells = line
+                .strip_prefix(tool.as_str())?
+                .strip_prefix('\t')?
+                .split('\t');
+            Some(Example {
+                request: cells.next()?.to_owned(),
+                parameters: cells
+                    .next()
+                    .and_then(|json| serde_json::from_str(json).ok()),
+            })
+        };
+        examples.get_or_init(|| text.lines().filter_map(example).collect())
     }
 }
 
+impl PartialEq for Examples {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for Examples {}
+
 impl FromIterator<Example> for Examples {
     fn from_iter<I: IntoIterator<Item = Example>>(examples: I) -> Self {
-        Self(examples.into_iter().collect())
+        Vec::from_iter(examples).into()
     }
 }
 
 impl From<Vec<Example>> for Examples {
     fn from(examples: Vec<Example>) -> Self {
-        Self(examples.into())
+        Self(Arc::new(Table {
+            examples: examples.into(),
+            ..Table::default()
+        }))
     }
 }
 
@@ -69,6 +105,21 @@ impl From<Examples> for Vec<Example> {
     fn from(examples: Examples) -> Self {
         examples.to_vec()
     }
+}
+
+/// A tool as the planner and a model see it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ToolInfo {
+    /// Its name.
+    pub name: String,
+    /// What it does.
+    pub description: String,
+    /// JSON Schema of its parameters.
+    pub parameters: Value,
+    /// It changes nothing, so it may be tried on a guess.
+    pub read_only: bool,
+    /// Requests that it is for.
+    pub examples: Examples,
 }
 
 /// The `tool` of `POST /register_tool`.

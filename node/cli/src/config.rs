@@ -6,9 +6,10 @@ mod sections;
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
 use pagi_bootstrap::BootstrapList;
+use pagi_inference::{ChatModel, ModelConfig};
 use pagi_messages::Did;
 use pagi_policy::{Egress, EthicsConfig};
-use pagi_twin::inference::{ChatModel, Engine, ModelConfig};
+use pagi_twin::Engine;
 use serde::Deserialize;
 
 use crate::{CliError, RunArgs, passphrase::Source};

@@ -5,8 +5,9 @@ mod pull;
 
 use clap::{Args, Subcommand};
 use pagi_api::models::{ModelTrial, ModelsView, PeerModels};
+use pagi_inference::ChatModel;
 use pagi_model::{CATALOGUE, Files, Installed, Known, Models, Server, Use, known};
-use pagi_twin::inference::{ChatModel, Engine};
+use pagi_twin::Engine;
 use serde::Serialize;
 use serde_json::json;
 
@@ -232,7 +233,7 @@ async fn choose(args: UseArgs, ctx: &Context, files: &Files) -> anyhow::Result<(
             lenders = peers::lenders_of(&ctx.client()?, name).await?;
         }
     } else if !url.is_empty() {
-        let base = pagi_twin::inference::chat_base(&url);
+        let base = pagi_inference::chat_base(&url);
         base.map_err(|_| {
             CliError::usage(
                 format!("`{url}` is no http(s) URL"),

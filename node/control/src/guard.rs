@@ -263,7 +263,7 @@ fn shortened(text: &str) -> String {
 
 /// The middleware.
 pub(crate) async fn guard(
-    State(guard): State<Guard>,
+    State(guard): State<Arc<Guard>>,
     mut request: Request,
     next: Next,
 ) -> Response {

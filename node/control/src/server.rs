@@ -28,7 +28,7 @@ use crate::{
     config::{ControlConfig, ControlError, Limits},
     guard::Guard,
     holders::Holders,
-    routes::{Api, build},
+    routes::{Api, Routes, build},
     socket::{self, SocketFile},
     work::Work,
 };
@@ -133,7 +133,8 @@ pub async fn serve(config: ControlConfig, node: Arc<dyn Node>) -> Result<Control
     };
     let bound: Vec<SocketAddr> = control.tcp.iter().chain(&control.compat).copied().collect();
     let guard = Guard::token(config.token, &bound, &config.extra_hosts);
-    let guarded = build(api.clone(), guard);
+    let routes = Routes::new(api, false);
+    let guarded = routes.behind(guard);
     let acceptor = |router| Acceptor {
         router,
         tls: None,
@@ -147,7 +148,7 @@ pub async fn serve(config: ControlConfig, node: Arc<dyn Node>) -> Result<Control
         work.spawn(acceptor(guarded.clone()).accept_tcp(listener));
     }
     if let Some((listener, file)) = unix {
-        work.spawn(acceptor(build(api, Guard::owner())).accept_unix(listener, file));
+        work.spawn(acceptor(routes.behind(Guard::owner())).accept_unix(listener, file));
     }
     Ok(control)
 }

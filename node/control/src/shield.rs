@@ -17,18 +17,30 @@ use crate::failure::{Failure, PROBLEM_JSON};
 /// answers out of caches and from being taken for a web page.
 pub(crate) async fn shield(request: Request, next: Next) -> Response {
     let method = request.method().clone();
-    let route = request.extensions().get::<MatchedPath>().cloned();
     let response = match AssertUnwindSafe(next.run(request)).catch_unwind().await {
-        Ok(response) => as_problem(response),
+        Ok(response) => response,
         Err(_) => Failure::from(ApiError::Internal(
             "the node failed in a way it did not foresee; its log says more".into(),
         ))
         .into_response(),
     };
     // The template and not the path: ids and searches stay out of the log.
-    let route = route.as_ref().map_or("-", MatchedPath::as_str);
+    let route = response.extensions().get().map_or("-", MatchedPath::as_str);
     tracing::debug!(%method, route, status = response.status().as_u16(), "answered");
-    with_safe_headers(response)
+    with_safe_headers(as_problem(response))
+}
+
+/// Tells [`shield`], which stands before the routing, which route has answered.
+pub(crate) async fn name_route(
+    route: Option<MatchedPath>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let mut response = next.run(request).await;
+    if let Some(route) = route {
+        response.extensions_mut().insert(route);
+    }
+    response
 }
 
 /// Marks a response of another protocol, whose errors keep their form.

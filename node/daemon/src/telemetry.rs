@@ -20,8 +20,12 @@ impl Drop for Traces {
 pub fn start(verbose: u8) -> Traces {
     let default = match verbose {
         0 => "warn",
-        1 => "warn,pagi=info,pagi_hive=info,pagi_swarm=info,pagi_twin=info,pagi_work=info",
-        _ => "info,pagi=debug,pagi_hive=debug,pagi_swarm=debug,pagi_twin=debug,pagi_work=debug",
+        1 => {
+            "warn,pagi=info,pagi_hive=info,pagi_swarm=info,pagi_twin=info,pagi_inference=info,pagi_work=info"
+        }
+        _ => {
+            "info,pagi=debug,pagi_hive=debug,pagi_swarm=debug,pagi_twin=debug,pagi_inference=debug,pagi_work=debug"
+        }
     };
     let default = format!("{default},{}", pagi_swarm::LOG_FILTER);
     let filter = EnvFilter::try_from_env("PAGI_LOG")
@@ -36,7 +40,7 @@ pub fn start(verbose: u8) -> Traces {
         .with_filter(filter);
     let provider = provider();
     // Log lines may hold what the user wrote, so only these spans leave the node.
-    let goals = Targets::new().with_target(pagi_twin::SPAN_TARGET, tracing::Level::TRACE);
+    let goals = Targets::new().with_target(pagi_api::goal::SPAN_TARGET, tracing::Level::TRACE);
     let traces = provider.iter().flatten().next().map(|provider| {
         tracing_opentelemetry::layer()
             .with_tracer(provider.tracer("pagi"))

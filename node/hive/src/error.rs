@@ -82,10 +82,7 @@ impl From<HiveError> for ApiError {
         match error {
             HiveError::Closed => Self::Unavailable(error.to_string()),
             HiveError::Refused(_) => Self::Forbidden(error.to_string()),
-            HiveError::NotMo => Self::OrchestratorOnly {
-                detail: error.to_string(),
-                next: None,
-            },
+            HiveError::NotMo => Self::OrchestratorOnly(error.to_string()),
             HiveError::NotWaiting { .. } => Self::Conflict(error.to_string()),
             HiveError::UnknownArtifact(cid) => Self::NotFound {
                 what: Thing::Artifact,

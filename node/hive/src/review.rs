@@ -101,14 +101,12 @@ pub async fn review(hive: &Hive, cid: &str, verdict: Result<(), String>) -> Resu
         }
     );
     match other_mo(hive).filter(|_| is_pending) {
-        Some(mo) => Err(ApiError::OrchestratorOnly {
-            detail: format!(
-                "the artifact {cid} does not wait here: it is for the MO to judge: {mo}"
-            ),
-            next: Some(format!(
-                "run `pagi artifact approve {cid}` on the MO's node, {mo}"
-            )),
-        }),
+        Some(mo) => {
+            let detail =
+                format!("the artifact {cid} does not wait here: it is for the MO to judge: {mo}");
+            let next = format!("run `pagi artifact approve {cid}` on the MO's node, {mo}");
+            Err(ApiError::OrchestratorOnly(detail).with_next(next))
+        }
         None => Err(ApiError::from(error)),
     }
 }

@@ -94,25 +94,22 @@ pub struct SwarmCourier {
 
 impl SwarmCourier {
     /// A courier over the swarm, and over HTTP within `egress`.
-    ///
-    /// # Errors
-    /// [`reqwest::Error`] where no HTTP client can be made.
     pub fn new(
         swarm: Swarm,
         directory: Arc<dyn Directory>,
         egress: Egress,
         keeper: Arc<MailboxServer>,
-    ) -> reqwest::Result<Self> {
-        Ok(Self {
+    ) -> Self {
+        Self {
             swarm,
             directory,
-            http: Http::new(egress)?,
+            http: Http::new(egress),
             web_dids: WebDids::default(),
             keeper,
             found_nodes: Lately::default(),
             found_boxes: Lately::default(),
             silent: Lately::default(),
-        })
+        }
     }
 
     /// Brings a message to a node, and gives what it says.

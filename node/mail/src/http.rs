@@ -1,17 +1,12 @@
 //! Delivery to a URL. What may be posted to is ruled by `[egress]`, for the name in a URL and for every
 //! address that it stands for.
 
-use std::sync::Arc;
-
 use pagi_didcomm::media_type;
+use pagi_egress::{Outbound, WebError};
 use pagi_messages::Did;
-use pagi_policy::{Egress, check_address, check_url};
+use pagi_policy::{Egress, check_url};
 use pagi_twin::ports::DeliveryError;
-use reqwest::{
-    RequestBuilder, Response, StatusCode,
-    dns::{Addrs, Name, Resolve, Resolving},
-    header::CONTENT_TYPE,
-};
+use reqwest::{Method, RequestBuilder, Response, StatusCode, header::CONTENT_TYPE};
 use serde_json::Value;
 
 use crate::courier::{DELIVERY_TIME, settled};
@@ -21,29 +16,16 @@ const MAX_ANSWER: usize = 64 * 1024;
 
 /// An HTTP client that keeps to the rules.
 pub struct Http {
-    client: reqwest::Client,
+    web: Outbound,
     egress: Egress,
 }
 
 impl Http {
     /// A client within `egress`.
-    ///
-    /// # Errors
-    /// [`reqwest::Error`] where none can be made.
-    pub fn new(egress: Egress) -> reqwest::Result<Self> {
-        let builder = || {
-            reqwest::Client::builder()
-                .no_proxy()
-                .redirect(reqwest::redirect::Policy::none())
-                .timeout(DELIVERY_TIME)
-                .dns_resolver(Arc::new(Resolver(egress.clone())))
-                .user_agent(concat!("pagi/", env!("CARGO_PKG_VERSION")))
-        };
-        // Without TLS roots on the system http still works.
-        let client = builder()
-            .build()
-            .or_else(|_| builder().tls_certs_only(std::iter::empty()).build())?;
-        Ok(Self { client, egress })
+    #[must_use]
+    pub fn new(egress: Egress) -> Self {
+        let web = Outbound::new(egress.clone());
+        Self { web, egress }
     }
 
     /// Whether messages may be posted to `url`, judged by its text alone.
@@ -80,8 +62,10 @@ impl Http {
         packed: &str,
     ) -> Result<Option<Response>, DeliveryError> {
         let media_type = media_type(packed).map_err(|error| never(&error))?;
-        let request = self.client.post(url).header(CONTENT_TYPE, media_type);
-        let answer = self.send(url, request.body(packed.to_owned())).await?;
+        let request = self
+            .request(Method::POST, url)?
+            .header(CONTENT_TYPE, media_type);
+        let answer = send(url, request.body(packed.to_owned())).await?;
         if answer.status() == StatusCode::CONFLICT {
             return Ok(None);
         }
@@ -90,17 +74,27 @@ impl Http {
 
     /// The JSON document at a URL.
     pub(crate) async fn get_json(&self, url: &str) -> Result<Value, DeliveryError> {
-        let answer = successful(url, self.send(url, self.client.get(url)).await?)?;
+        let answer = successful(url, send(url, self.request(Method::GET, url)?).await?)?;
         serde_json::from_slice(&read(answer).await)
             .map_err(|_| DeliveryError::Later(format!("{url} gave no JSON of at most 64 KiB")))
     }
 
-    async fn send(&self, url: &str, request: RequestBuilder) -> Result<Response, DeliveryError> {
-        check_url(url, &self.egress).map_err(|refusal| never(&refusal))?;
-        request.send().await.map_err(|error| {
-            DeliveryError::Later(format!("{url} cannot be reached: {}", causes(&error)))
-        })
+    fn request(&self, method: Method, url: &str) -> Result<RequestBuilder, DeliveryError> {
+        let request = self.web.request(method, url).map_err(|error| match error {
+            WebError::Denied(_) => never(&error),
+            _ => unreached(url, &error),
+        })?;
+        Ok(request.timeout(DELIVERY_TIME))
     }
+}
+
+async fn send(url: &str, request: RequestBuilder) -> Result<Response, DeliveryError> {
+    let answer = request.send().await;
+    answer.map_err(|error| unreached(url, &error.into()))
+}
+
+fn unreached(url: &str, error: &WebError) -> DeliveryError {
+    DeliveryError::Later(format!("{url} cannot be reached: {error}"))
 }
 
 /// The answer, where its status is one of success.
@@ -121,39 +115,9 @@ fn successful(url: &str, answer: Response) -> Result<Response, DeliveryError> {
 }
 
 /// An answer's body, and nothing of one that is longer than a receipt or a DID document can be.
-async fn read(mut answer: reqwest::Response) -> Vec<u8> {
-    let mut body = Vec::new();
-    while let Ok(Some(chunk)) = answer.chunk().await {
-        if body.len() + chunk.len() > MAX_ANSWER {
-            return Vec::new();
-        }
-        body.extend_from_slice(&chunk);
-    }
-    body
-}
-
-/// Resolves names to addresses that may be reached, and to no others.
-struct Resolver(Egress);
-
-impl Resolve for Resolver {
-    fn resolve(&self, name: Name) -> Resolving {
-        let egress = self.0.clone();
-        Box::pin(async move {
-            let (mut allowed, mut refusal) = (Vec::new(), None);
-            for address in tokio::net::lookup_host((name.as_str(), 0)).await? {
-                match check_address(address.ip(), &egress) {
-                    Ok(()) => allowed.push(address),
-                    Err(refused) => refusal = Some(refused),
-                }
-            }
-            match refusal {
-                Some(refusal) if allowed.is_empty() => {
-                    Err::<Addrs, Box<dyn std::error::Error + Send + Sync>>(refusal.into())
-                }
-                _ => Ok(Box::new(allowed.into_iter()) as Addrs),
-            }
-        })
-    }
+async fn read(answer: Response) -> Vec<u8> {
+    let body = pagi_egress::read(answer, MAX_ANSWER).await;
+    body.unwrap_or_default()
 }
 
 /// Where a message for `url` is posted: a bare address means its `/receive`.
@@ -169,17 +133,6 @@ fn receiving(url: &str) -> String {
 
 fn never(error: &dyn std::fmt::Display) -> DeliveryError {
     DeliveryError::Never(error.to_string())
-}
-
-/// The deepest causes say what happened; the outer layers only that something did.
-fn causes(error: &reqwest::Error) -> String {
-    let mut cause = std::error::Error::source(error);
-    let mut text = error.to_string();
-    while let Some(inner) = cause {
-        text = inner.to_string();
-        cause = inner.source();
-    }
-    text
 }
 
 #[cfg(test)]

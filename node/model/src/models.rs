@@ -4,7 +4,7 @@
 use std::{
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering},
         mpsc,
     },
@@ -32,7 +32,8 @@ pub struct Models {
 
 struct Inner {
     files: Files,
-    threads: Arc<ThreadPool>,
+    /// Started with the first model.
+    threads: OnceLock<Arc<ThreadPool>>,
     meaning: Mutex<Option<Worker<Meaning>>>,
     notes: Mutex<Option<Worker<Meaning>>>,
     text: Mutex<Option<Worker<Language>>>,
@@ -60,11 +61,9 @@ impl Models {
     /// The models of a node with this data directory. None is loaded yet.
     #[must_use]
     pub fn open(data_dir: &Path) -> Self {
-        // One core stays free for everything else.
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let inner = Inner {
             files: Files::of(data_dir),
-            threads: Arc::new(ThreadPool::with_num_threads(cores.saturating_sub(1).max(1))),
+            threads: OnceLock::new(),
             meaning: Mutex::default(),
             notes: Mutex::default(),
             text: Mutex::default(),
@@ -121,7 +120,7 @@ impl Models {
         texts: Vec<String>,
     ) -> Result<Vec<Vec<Vector>>, ModelFault> {
         let (name, folder) = self.in_use(wanted)?;
-        let threads = self.inner.threads.clone();
+        let threads = self.threads();
         let load = move || Meaning::load(&folder, threads);
         let read = move |model: &mut Meaning| model.read(&texts);
         ask(slot, name, load, read).await
@@ -136,12 +135,21 @@ impl Models {
         work: impl FnOnce(&mut Language, &dyn Fn() -> bool) -> Result<R, ModelFault> + Send + 'static,
     ) -> Result<R, ModelFault> {
         let (name, folder) = self.in_use(Use::Text)?;
-        let threads = self.inner.threads.clone();
+        let threads = self.threads();
         let load = move || Language::load(&folder, threads);
         let gone = Arc::new(AtomicBool::new(false));
         let _waiting = Waiting(gone.clone());
         let work = move |language: &mut Language| work(language, &|| gone.load(Ordering::Relaxed));
         ask(&self.inner.text, name, load, work).await
+    }
+
+    fn threads(&self) -> Arc<ThreadPool> {
+        let start = || {
+            // One core stays free for everything else.
+            let cores = std::thread::available_parallelism().map_or(1, usize::from);
+            Arc::new(ThreadPool::with_num_threads(cores.saturating_sub(1).max(1)))
+        };
+        self.inner.threads.get_or_init(start).clone()
     }
 
     fn in_use(&self, wanted: Use) -> Result<(String, PathBuf), ModelFault> {

@@ -19,7 +19,7 @@ use pagi_api::{
 use pagi_store::Batch;
 
 pub use scheduler::Scheduler;
-pub use words::split_goal;
+pub use words::{appointment, split_goal};
 
 /// What schedules need from the rest of the node.
 #[async_trait]

@@ -265,3 +265,55 @@ async fn neither_a_clock_that_was_years_ahead_nor_a_full_inbox_silences_a_schedu
     }
     assert_eq!(rig.statuses().await, [RunStatus::Completed; 2]);
 }
+
+#[test]
+fn an_appointment_is_read_whole_or_not_at_all() {
+    let now = jiff::civil::date(2027, 3, 1).at(12, 0, 0, 0);
+    let now = now.to_zoned_datetime(jiff::tz::TimeZone::UTC).unwrap();
+    let read = |goal: &str| {
+        let found = crate::words::appointment_at(goal, &now)?;
+        let hours = (found.start_s - now.timestamp().as_second()) / 3600;
+        Some((found.what, hours, found.has_hour))
+    };
+    for (goal, what, hours, has_hour) in [
+        ("Schedule a meeting for tomorrow", "a meeting", 21, false),
+        (
+            "Could you set up a call with Anna on Wednesday at 3?",
+            "a call with Anna",
+            51,
+            true,
+        ),
+        (
+            "plan a team call tomorrow at noon.",
+            "a team call",
+            24,
+            true,
+        ),
+        (
+            "Arrange my dentist appointment for tomorrow afternoon",
+            "my dentist appointment",
+            27,
+            true,
+        ),
+    ] {
+        assert_eq!(
+            read(goal),
+            Some((what.to_owned(), hours, has_hour)),
+            "{goal}"
+        );
+    }
+    for goal in [
+        "Schedule a meeting",
+        "Schedule a meeting every Monday",
+        "Schedule a meeting for today at 9",
+        "Schedule a meeting if Anna is free tomorrow",
+        "Schedule a meeting next month on Friday",
+        "Schedule a backup for tomorrow",
+        "Schedule a 3pm meeting with Anna for tomorrow",
+        "Schedule an evening call for tomorrow",
+        "Arrange my meeting notes for tomorrow",
+        "Never schedule a meeting for tomorrow",
+    ] {
+        assert_eq!(read(goal), None, "{goal}");
+    }
+}

@@ -6,6 +6,7 @@ use jiff::{
     Span, Timestamp, ZonedDateTime,
     civil::{Date, DateTime, Time},
 };
+use pagi_api::schedules::Appointment;
 use pagi_messages::EventType;
 use regex::Regex;
 
@@ -70,6 +71,18 @@ static CALENDAR: LazyLock<Regex> = LazyLock::new(|| {
 static REMIND: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?is)^\s*(?:(?:please|(?:can|could|would|will) you)\s+)*(?:remind (?:me|us)|set a reminder(?: for)?)\b[\s:]*(.+)",
+    )
+});
+
+static APPOINT: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        r"(?i)^\s*(?:(?:please|(?:can|could|would|will) you)\s+)*(?:schedule|set up|arrange|plan)\s+((?:an?|my|our)\s+(?:\w+\s+){0,2}(?:meeting|appointment|call|interview)\s+(?:with|about|at|in|on|for|next|this|tomorrow|tonight|\w+day)\b[^;\n]*?)[\s.!?]*$",
+    )
+});
+/// A condition, a second order or a time of day: none is part of what an appointment is.
+static MORE: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        r"(?i)\b(?:if|unless|and|but|or|not|then|noon|midnight|morning|afternoon|evening|night|\d+ ?[ap]m)\b|[.?!,:]\s|\d:\d",
     )
 });
 
@@ -387,4 +400,35 @@ pub fn split_goal(goal: &str, is_order: impl Fn(&str) -> bool) -> Option<(String
             };
             Some((when.to_owned(), what))
         })
+}
+
+/// The appointment of a goal such as "Schedule a meeting with Anna for tomorrow".
+#[must_use]
+pub fn appointment(goal: &str) -> Option<Appointment> {
+    appointment_at(goal, &ZonedDateTime::now())
+}
+
+pub(crate) fn appointment_at(goal: &str, now: &ZonedDateTime) -> Option<Appointment> {
+    let rest = APPOINT.captures(goal)?.get(1)?.as_str();
+    let words: Vec<&str> = rest.split_whitespace().collect();
+    (words.len().saturating_sub(MAX_WORDS).max(2)..words.len()).find_map(|cut| {
+        let (what, when) = (
+            words[..cut].join(" "),
+            words[cut..].join(" ").to_lowercase(),
+        );
+        let when = when.strip_prefix("for ").unwrap_or(&when);
+        let Trigger::Once(start_s) = in_words(when, now)? else {
+            return None;
+        };
+        // Words with a time of day take no second one; "in 2 days" keeps that of now.
+        let has_hour = when.starts_with("in ")
+            || DAY_PARTS.iter().any(|(part, _)| when.contains(part))
+            || in_words(&format!("{when} at 23:59"), now).is_none();
+        let is_whole = !CALENDAR.is_match(&what) && !MORE.is_match(&what);
+        (is_whole && start_s > now.timestamp().as_second()).then_some(Appointment {
+            what,
+            start_s,
+            has_hour,
+        })
+    })
 }

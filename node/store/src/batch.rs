@@ -118,6 +118,7 @@ impl Batch {
             content: content.into(),
             ts: ts.into(),
             is_goal: false,
+            is_echo: false,
         }))
     }
 
@@ -131,6 +132,21 @@ impl Batch {
         let mut batch = self.memory(twin_id, Role::User, goal, ts);
         if let Some(Op::Memory(entry)) = batch.ops.last_mut() {
             entry.is_goal = true;
+        }
+        batch
+    }
+
+    /// Appends a twin's answer to its memory, like [`Batch::memory`]; see [`MemoryEntry::is_echo`].
+    pub fn answer_memory(
+        self,
+        twin_id: impl Into<String>,
+        answer: impl Into<String>,
+        is_echo: bool,
+        ts: impl Into<String>,
+    ) -> Self {
+        let mut batch = self.memory(twin_id, Role::Assistant, answer, ts);
+        if let Some(Op::Memory(entry)) = batch.ops.last_mut() {
+            entry.is_echo = is_echo;
         }
         batch
     }

@@ -122,6 +122,8 @@ pub struct MemoryEntry {
     pub ts: String,
     /// Whether it was given as a goal, rather than to be remembered.
     pub is_goal: bool,
+    /// Whether it is an answer that only repeats notes or refuses, so that a search need not find it.
+    pub is_echo: bool,
 }
 
 impl MemoryEntry {

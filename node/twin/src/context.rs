@@ -4,6 +4,7 @@
 //! the tokenizers in use, and rather too many elsewhere; no tokenizer is shipped for an estimate.
 
 use pagi_api::goal::{BuiltContext, ContextSource};
+use pagi_inference::tokens;
 use pagi_playbook::Playbook;
 use pagi_store::{EmotionRecord, MemoryEntry, Role};
 
@@ -79,19 +80,6 @@ const MOOD: &str = "emotion";
 /// So much of a conversation is always told: the last three questions and their answers.
 const LAST_SAID: usize = 6;
 const DEFAULT_ORDER: [&str; 5] = ["system", "tools", "goal", "memory", "reflection"];
-
-/// Estimated tokens of `text`.
-#[must_use]
-pub fn tokens(text: &str) -> usize {
-    let quarters = text.chars().map(|c| match u32::from(c) {
-        0..=0x24f => 1,
-        // Greek, Cyrillic, Arabic, Hindi and their neighbours.
-        0x250..=0x2e7f => 2,
-        // Chinese, Japanese, Korean, and emoji.
-        _ => 4,
-    });
-    quarters.sum::<usize>().div_ceil(4)
-}
 
 /// Builds the context. Goal, instructions and principles are always in it; every other part only while
 /// the budget lasts, in the order of priority. A model gets no part that it is given beside the context,
@@ -192,7 +180,7 @@ fn written(parts: &[Part]) -> (String, Vec<ContextSource>) {
 }
 
 /// `text` on one line.
-fn one_line(text: &str) -> String {
+pub(crate) fn one_line(text: &str) -> String {
     let breaks = [
         '\n', '\r', '\u{b}', '\u{c}', '\u{85}', '\u{2028}', '\u{2029}',
     ];
@@ -281,12 +269,14 @@ fn system(material: &Material<'_>, parts: &mut Vec<Part>) {
     }
 }
 
-fn advice(emotion: &EmotionRecord) -> &'static str {
-    match (emotion.valence < -0.2, emotion.activation_level >= 0.5) {
-        (true, true) => "Recent goals went wrong: go in small steps and check each result.",
-        (true, false) => "Energy is low: prefer the simplest plan that can work.",
-        (false, true) => "Things go well: stay exact.",
-        (false, false) => "",
+/// How to speak in this mood; empty where it makes no difference.
+pub(crate) fn advice(emotion: &EmotionRecord) -> &'static str {
+    match (emotion.valence, emotion.activation_level >= 0.5) {
+        (..-0.2, true) => "Speak calmly and kindly.",
+        (..-0.2, false) => "Speak gently and with sympathy.",
+        (0.2.., true) => "Speak warmly and cheerfully.",
+        (0.2.., false) => "Speak warmly.",
+        _ => "",
     }
 }
 
@@ -393,7 +383,7 @@ fn tone(text: &str) -> f64 {
         } else if BAD.contains(&word) {
             -0.6
         } else {
-            valence_of(word)
+            valence_of(word).unwrap_or_default()
         };
         if value != 0.0 {
             sum += value;
@@ -519,6 +509,7 @@ mod tests {
                 content: (*content).to_owned(),
                 ts,
                 is_goal: false,
+                is_echo: false,
             }
         });
         let playbook = playbook.unwrap();

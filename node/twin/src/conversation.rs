@@ -3,15 +3,14 @@
 use std::time::Instant;
 
 use jiff::ZonedDateTime;
+use pagi_inference::{ChatModel, ModelError, Turn, UNREACHED, WantedCall, attachments};
 use pagi_playbook::{CaseStep, Playbook};
 use pagi_policy::EthicsGate;
 use serde_json::{Value, json};
 
 use crate::{
-    attachments,
     context::Told,
     executive::{Outcome, Stop},
-    inference::{ChatModel, ModelError, Turn, UNREACHED, WantedCall},
     mind::Mind,
     planner::{
         ToolInfo,
@@ -274,8 +273,8 @@ impl Mind {
 
 /// Estimated tokens of a request.
 fn prompt_tokens(messages: &[Value], tools: &[ToolInfo]) -> u64 {
-    let tools: usize = tools.iter().map(crate::inference::offered_tokens).sum();
-    (attachments::tokens(messages, crate::context::tokens) + tools) as u64
+    let tools: usize = tools.iter().map(pagi_inference::offered_tokens).sum();
+    (attachments::tokens(messages, pagi_inference::tokens) + tools) as u64
 }
 
 /// The arguments that a model wrote.
@@ -425,29 +424,19 @@ fn shorten(text: &str, most: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inference::Broken;
+    use pagi_inference::Broken;
 
     #[test]
     fn only_a_whole_answer_that_claims_it_reaches_the_goal() {
-        let turn = Turn {
-            text: "It is 391.".into(),
-            ..Turn::default()
-        };
-        let toolless = Some("no tools here".to_owned());
-        let answer = Turn {
-            toolless: toolless.clone(),
-            ..turn.clone()
-        };
+        let mut turn = Turn::default();
+        turn.text = "It is 391.".into();
+        let mut answer = turn.clone();
+        answer.toolless = Some("no tools here".to_owned());
+        let mut unreached = answer.clone();
+        unreached.unreached = true;
         assert_eq!(concluded("m", answer, &[]), (true, "It is 391.".to_owned()));
-        let cut = Turn {
-            broken: Some(Broken::Limit),
-            ..turn.clone()
-        };
-        let unreached = Turn {
-            unreached: true,
-            toolless,
-            ..turn
-        };
+        let mut cut = turn;
+        cut.broken = Some(Broken::Limit);
         for (turn, told) in [
             (cut, "limit of tokens"),
             (unreached, "no tools here"),

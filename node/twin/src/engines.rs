@@ -1,15 +1,57 @@
 //! Which model a node's goals go to, and which it can lend.
+//!
+//! Without configuration the [planner](crate::planner) thinks, helped by the models in the node. With a model of a
+//! server or of another node, every goal goes to that; the planner steps in only where the user allowed it.
 
 use std::sync::PoisonError;
 
+use pagi_inference::ChatModel;
 use pagi_messages::{Did, EventType};
 use pagi_model::Use;
 use serde_json::json;
 
-use crate::{
-    Mind, TwinError, event_now,
-    inference::{ChatModel, Engine},
-};
+use crate::{Mind, TwinError, event_now};
+
+/// The engine goals go to.
+#[derive(Clone)]
+pub enum Engine {
+    /// The embedded planner.
+    Planner,
+    /// The planner, helped by a small model that runs on another node.
+    Assisted(Box<ChatModel>),
+    /// A language model.
+    Model(Box<ChatModel>),
+}
+
+impl Engine {
+    /// The engine that makes the best of `model`: a small one does not think through a goal by itself.
+    #[must_use]
+    pub fn with(model: ChatModel) -> Self {
+        match model.is_small() {
+            true => Self::Assisted(Box::new(model)),
+            false => Self::Model(Box::new(model)),
+        }
+    }
+
+    /// `planner`, or the model's name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Planner | Self::Assisted(_) => "planner",
+            Self::Model(model) => model.name(),
+        }
+    }
+}
+
+impl std::fmt::Display for Engine {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Planner => f.write_str("planner"),
+            Self::Assisted(model) => write!(f, "planner, helped by {model}"),
+            Self::Model(model) => model.fmt(f),
+        }
+    }
+}
 
 impl Mind {
     /// The engine goals go to.

@@ -7,25 +7,21 @@
 
 use std::{collections::BTreeSet, time::Instant};
 
-use pagi_api::{
-    goal::{GoalRequest, GoalStatus, Interaction, Plan, ProgressSink, StepKind, StepStatus},
-    now_ms,
+use pagi_api::goal::{
+    GoalRequest, GoalStatus, Interaction, Plan, ProgressSink, SPAN_TARGET, StepKind, StepStatus,
 };
-use pagi_messages::{Did, Verified};
+use pagi_inference::ModelError;
+use pagi_messages::Did;
 use pagi_model::Use;
-use pagi_playbook::Artifact;
 use pagi_policy::{Refusal, Subject, Verdict};
-use uuid::Uuid;
 
 use crate::{
-    SPAN_TARGET,
+    Engine,
     about::{keep_fitting, lacks, none_there, remembered},
     context::Told,
     conversation::unanswered,
     error::TwinError,
-    evidence,
     guest::{Guest, Running},
-    inference::{Engine, ModelError},
     lesson::reflect_on,
     mind::{Mind, known_cases},
     planner::{
@@ -35,7 +31,6 @@ use crate::{
         parts::{self, Part, parts},
     },
     ports::Adopted,
-    reflection::Lesson,
     trace::Trace,
     twins::{check_goal, elapsed_ms},
     understood::{NOT_NOTED, has_close_note, understood},
@@ -65,6 +60,14 @@ impl Outcome {
             judged,
             whole: true,
         }
+    }
+
+    /// Whether all that the answer tells came out of the twin's memory, or went into it.
+    fn only_repeats(&self) -> bool {
+        let used = self.judged.contributed.iter();
+        let mut used = used.filter_map(|at| self.calls.get(*at)).peekable();
+        let is_memory = |call: &Call| [planner::RECALL, planner::REMEMBER].contains(&&*call.tool);
+        used.peek().is_some() && used.all(is_memory)
     }
 
     /// An outcome in words alone, with no call behind it.
@@ -133,6 +136,9 @@ impl Mind {
             return trace.refused(refusal).await;
         }
         trace.read_playbook(&playbook);
+        if trace.leaves_marks() && !parts::is_not_to_be_kept(&goal) {
+            trace.feeling = self.feel_with(twin_id, &goal).await?;
+        }
         let context = trace.build_context().await?;
         let mut tools = self.catalog(twin_id).await;
         tools.retain(|tool| trace.may_call(&tool.name));
@@ -179,6 +185,7 @@ impl Mind {
         if trace.leaves_marks() {
             self.inner.collective.goal_ended(outcome.judged.reached);
         }
+        trace.only_repeats |= outcome.only_repeats();
         trace.engine = outcome.engine;
         trace.fallback = outcome.fallback;
         trace.case = outcome.case;
@@ -261,6 +268,10 @@ impl Mind {
         playbook: &Adopted,
         tools: &[ToolInfo],
     ) -> Result<Outcome, Stop> {
+        let appointment = self.inner.tools.appointment(&trace.goal);
+        if let Some(wanted) = appointment.filter(|_| trace.leaves_marks()) {
+            return self.keep_appointment(trace, playbook, tools, &wanted).await;
+        }
         if let Some(conditional) = planner::Conditional::parse(&trace.goal, tools) {
             return self
                 .run_conditional(trace, playbook, tools, conditional)
@@ -513,54 +524,6 @@ impl Mind {
         // Others were told other things: to look there is no way for them.
         outcome.whole = recalled.is_none();
         Ok(outcome)
-    }
-
-    async fn publish(
-        &self,
-        trace: &mut Trace,
-        (playbook, tools): (&Adopted, &[ToolInfo]),
-        outcome: &Outcome,
-        lesson: Lesson,
-    ) -> Result<Option<String>, TwinError> {
-        let start = Instant::now();
-        let identity = self.inner.keys.twin(&trace.twin.twin_id, &trace.twin.did)?;
-        let has_memories = self.store().memory_count(&trace.twin.twin_id)? > 1;
-        let evidence = evidence::gather(
-            &trace.goal,
-            (playbook, tools, has_memories),
-            outcome,
-            &lesson,
-            identity.did(),
-        );
-        let artifact = Artifact {
-            twin_id: trace.twin.twin_id.clone(),
-            base: playbook.head,
-            critique: lesson.critique,
-            delta: lesson.delta,
-            evidence,
-            timestamp: now_ms(),
-            nonce: Uuid::new_v4().to_string(),
-        };
-        let signed = Verified::sign(&identity, artifact)?;
-        match self.inner.collective.publish(signed).await {
-            Ok(cid) => {
-                let cid = cid.to_string();
-                let detail = format!("signed by {}", identity.did());
-                trace.published(&cid, &detail, start).await?;
-                Ok(Some(cid))
-            }
-            Err(error) => {
-                let detail = error.to_string();
-                trace.step(
-                    StepKind::Artifact,
-                    "artifact",
-                    StepStatus::Failed,
-                    &detail,
-                    start,
-                );
-                Ok(None)
-            }
-        }
     }
 }
 

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use pagi_model::{Kept, Kinds, ModelFault, Use, Vector};
+use pagi_model::{Kept, Kinds, ModelFault, Text, Use, Vector};
 use serde_json::{Map, Value, json};
 use unicode_segmentation::UnicodeSegmentation;
 
@@ -109,7 +109,7 @@ impl Mind {
     }
 
     /// What `model` has read: `cached`, or from disk.
-    fn known(&self, cached: Option<Known>, model: String) -> Result<Known, TwinError> {
+    pub(crate) fn known(&self, cached: Option<Known>, model: String) -> Result<Known, TwinError> {
         Ok(match cached.filter(|known| known.model == model) {
             Some(known) => known,
             None => {
@@ -163,6 +163,22 @@ impl Mind {
         Ok(abouts.iter().map(closest).collect())
     }
 
+    /// Learns kinds of texts from `examples` and from texts `about` them, each with its kind's name.
+    pub(crate) async fn learn(
+        &self,
+        known: &mut Known,
+        examples: Vec<(String, String)>,
+        about: Vec<(String, Text)>,
+    ) -> Result<Arc<Kinds>, TwinError> {
+        let (names, texts): (Vec<String>, Vec<String>) = examples.into_iter().unzip();
+        let mean = self.meanings(known, &texts).await?;
+        let examples = names.into_iter().zip(texts.into_iter().zip(mean)).collect();
+        let learned = tokio::task::spawn_blocking(|| Kinds::learn(examples, about)).await;
+        Ok(Arc::new(
+            learned.map_err(|error| ModelFault::Engine(error.to_string()))?,
+        ))
+    }
+
     /// Learns what requests for each of `tools` have in common, and what the tools' descriptions mean.
     async fn learned(
         &self,
@@ -190,15 +206,12 @@ impl Mind {
                 let talk = NO_TOOL
                     .lines()
                     .map(|line| (TALK.to_owned(), line.to_owned()));
-                let (names, texts): (Vec<String>, Vec<String>) = examples.chain(talk).unzip();
-                let mean = self.meanings(&mut known, &texts).await?;
-                let examples = names.into_iter().zip(texts.into_iter().zip(mean)).collect();
                 let names = tools.iter().map(|tool| tool.name.clone());
                 let abouts = names
                     .zip(abouts.into_iter().zip(abouts_mean.clone()))
                     .collect();
-                let learned = tokio::task::spawn_blocking(|| Kinds::learn(examples, abouts)).await;
-                Arc::new(learned.map_err(|error| ModelFault::Engine(error.to_string()))?)
+                let examples = examples.chain(talk).collect();
+                self.learn(&mut known, examples, abouts).await?
             }
         };
         known.kinds = Some((now, kinds.clone()));
@@ -206,11 +219,14 @@ impl Mind {
         Ok((kinds, abouts_mean))
     }
 
-    /// Reads the tools' requests and new notes, where a model can, so that the first goal need not wait for that.
+    /// Reads examples and new notes, where a model can, so that the first goal need not wait for that.
     pub async fn read_ahead(self) {
         let Some(model) = self.models().name(Use::Meaning) else {
             return;
         };
+        if let Err(error) = self.feelings(model.clone()).await {
+            tracing::warn!(%error, "the examples of feelings were not read");
+        }
         for twin in self.twins().unwrap_or_default() {
             self.read_notes_soon(&twin.twin_id);
             let tools = self.catalog(&twin.twin_id).await;

@@ -1,12 +1,19 @@
-//! What a finished goal is reflected on with.
+//! What a finished goal teaches, and how that reaches the swarm.
 
 use std::{collections::BTreeSet, time::Instant};
 
-use pagi_api::goal::{StepKind, StepStatus};
-use pagi_messages::Did;
+use pagi_api::{
+    goal::{StepKind, StepStatus},
+    now_ms,
+};
+use pagi_messages::{Did, Verified};
+use pagi_playbook::Artifact;
+use uuid::Uuid;
 
 use crate::{
+    Mind, TwinError,
     about::covers,
+    evidence,
     executive::Outcome,
     planner::{self, ToolInfo},
     ports::Adopted,
@@ -67,4 +74,55 @@ pub(crate) fn reflect_on(
     };
     trace.step(StepKind::Reflection, "lesson", status, &detail, start);
     lesson
+}
+
+impl Mind {
+    /// Signs `lesson` and gives it to the swarm. The CID of its artifact, unless that failed.
+    pub(crate) async fn publish(
+        &self,
+        trace: &mut Trace,
+        (playbook, tools): (&Adopted, &[ToolInfo]),
+        outcome: &Outcome,
+        lesson: Lesson,
+    ) -> Result<Option<String>, TwinError> {
+        let start = Instant::now();
+        let identity = self.inner.keys.twin(&trace.twin.twin_id, &trace.twin.did)?;
+        let has_memories = self.store().memory_count(&trace.twin.twin_id)? > 1;
+        let evidence = evidence::gather(
+            &trace.goal,
+            (playbook, tools, has_memories),
+            outcome,
+            &lesson,
+            identity.did(),
+        );
+        let artifact = Artifact {
+            twin_id: trace.twin.twin_id.clone(),
+            base: playbook.head,
+            critique: lesson.critique,
+            delta: lesson.delta,
+            evidence,
+            timestamp: now_ms(),
+            nonce: Uuid::new_v4().to_string(),
+        };
+        let signed = Verified::sign(&identity, artifact)?;
+        match self.inner.collective.publish(signed).await {
+            Ok(cid) => {
+                let cid = cid.to_string();
+                let detail = format!("signed by {}", identity.did());
+                trace.published(&cid, &detail, start).await?;
+                Ok(Some(cid))
+            }
+            Err(error) => {
+                let detail = error.to_string();
+                trace.step(
+                    StepKind::Artifact,
+                    "artifact",
+                    StepStatus::Failed,
+                    &detail,
+                    start,
+                );
+                Ok(None)
+            }
+        }
+    }
 }

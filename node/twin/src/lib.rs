@@ -7,8 +7,8 @@ mod about;
 mod acts;
 pub mod actuator;
 mod addressing;
+mod appointments;
 mod approvals;
-mod attachments;
 mod conditional;
 pub mod context;
 mod conversation;
@@ -17,11 +17,11 @@ mod engines;
 mod error;
 mod evidence;
 pub mod executive;
+mod feelings;
 mod fits;
 mod guest;
 mod halt;
 pub mod identity;
-pub mod inference;
 mod judging;
 mod lesson;
 pub mod lexical;
@@ -47,11 +47,9 @@ mod understood;
 mod usage;
 
 pub use approvals::Mode;
+pub use engines::Engine;
 pub use error::TwinError;
 pub use guest::Guest;
 pub use halt::Stopped;
 pub use mind::{Mind, MindConfig, event_now};
 pub use thinking::InferError;
-
-/// The target of the spans that trace a goal. They hold names and outcomes, never what somebody wrote.
-pub const SPAN_TARGET: &str = "goal_spans";

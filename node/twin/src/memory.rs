@@ -9,20 +9,6 @@ use crate::{
     planner::{orders::asks_for_all, parts::only_asks},
 };
 
-/// How answers begin that only repeat what was noted, or say why there is none.
-const NO_FINDINGS: [&str; 9] = [
-    "memories:",
-    "Noted:",
-    "I cannot do this",
-    "This does not answer the goal",
-    "The tools ran, but",
-    "No tool that fits",
-    "Not done:",
-    "Nothing of this was kept",
-    "The goal was not tried",
-];
-/// What stands in an answer that refuses a goal, before the reason.
-const REFUSING: &str = "\nReason: ";
 /// Words that add nothing to a text: those with which it is given to be kept, and articles.
 const EMPTY: [&str; 18] = [
     "", "a", "an", "the", "that", "please", "can", "could", "you", "remember", "note", "noted",
@@ -44,9 +30,7 @@ pub fn is_note(entry: &MemoryEntry) -> bool {
 /// Whether an entry is worth looking for: a note, or an answer that found something by itself.
 #[must_use]
 pub fn tells(entry: &MemoryEntry) -> bool {
-    let text = &entry.content;
-    let empty = NO_FINDINGS.iter().any(|start| text.starts_with(*start)) || text.contains(REFUSING);
-    is_note(entry) || entry.role == Role::Assistant && !empty
+    is_note(entry) || entry.role == Role::Assistant && !entry.is_echo
 }
 
 /// The notes that fit `query`, best first, and then what the twin answered before; each once. A query that
@@ -166,6 +150,7 @@ mod tests {
             content: content.into(),
             ts: String::new(),
             is_goal: false,
+            is_echo: false,
         }
     }
 
@@ -182,12 +167,13 @@ mod tests {
         assert_eq!(search(entries, "is under", 1).len(), 1);
     }
 
-    /// What is recalled of `query` among what was `said`, oldest first.
+    /// What is recalled of `query` among what was `said`, oldest first. Its answers are echoes.
     fn recalled(said: &[(Role, &str)], query: &str) -> Vec<String> {
         let entries = said.iter().zip(1..).map(|((role, content), seq)| {
             let entry = entry(seq, content);
             MemoryEntry {
                 role: *role,
+                is_echo: *role == Role::Assistant,
                 ..entry
             }
         });
@@ -232,17 +218,14 @@ mod tests {
     }
 
     #[test]
-    fn why_there_was_no_answer_is_no_finding() {
-        let twin = Role::Assistant;
-        for text in [
-            "I cannot do this: no tool fits the backup",
-            "The tools ran, but none returned anything about the backup",
-            "I can't help with the backup.\nReason: it crosses a red line",
-        ] {
-            assert_eq!(recalled(&[(twin, text)], "the backup"), [""; 0]);
-        }
-        let answer = "The backup takes an hour.";
-        assert_eq!(recalled(&[(twin, answer)], "the backup"), [answer]);
+    fn an_answer_is_a_finding_unless_it_is_an_echo() {
+        let text = "The backup takes an hour.";
+        assert_eq!(recalled(&[(Role::Assistant, text)], "the backup"), [""; 0]);
+        let answer = MemoryEntry {
+            role: Role::Assistant,
+            ..entry(1, text)
+        };
+        assert_eq!(recall(vec![answer], "the backup", 5).len(), 1);
     }
 
     #[test]

@@ -17,11 +17,12 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use crate::{
+    Engine,
     approvals::Mode,
     error::TwinError,
+    feelings::Feelings,
     fits::Requests,
     identity::KeyStore,
-    inference::Engine,
     messaging::Throttle,
     notes::AllNotes,
     planner::{KnownCase, ToolInfo},
@@ -94,6 +95,8 @@ pub(crate) struct Inner {
     pub(crate) notes: AllNotes,
     /// What the tools' requests and descriptions mean.
     pub(crate) requests: Requests,
+    /// What was learned of feelings.
+    pub(crate) feelings: Feelings,
 }
 
 impl Mind {
@@ -135,6 +138,7 @@ impl Mind {
             settled: tokio::sync::Notify::new(),
             answers: tokio::sync::broadcast::Sender::new(16),
             approving: tokio::sync::Mutex::default(),
+            feelings: Feelings::default(),
             requests: Requests::default(),
         };
         let mind = Self {

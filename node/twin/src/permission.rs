@@ -4,13 +4,13 @@ use std::time::Instant;
 
 use pagi_api::{
     approvals::{Approval, ApprovalState, Origin},
-    goal::{PlannedStep, Progress},
+    goal::{PlannedStep, Progress, SPAN_TARGET},
 };
 use pagi_policy::Verdict;
 use serde_json::Value;
 
 use crate::{
-    Mind, SPAN_TARGET, TwinError,
+    Mind, TwinError,
     executive::Stop,
     planner::{
         self,
@@ -198,8 +198,7 @@ impl Mind {
             wanted.is_ordered = wanted.is_named
                 && planner::orders_call(&trace.goal, tool, parameters)
                 || is_ordered_reply(trace, &call)
-                || tool == SCHEDULE_GOAL
-                    && self.ordered_schedule(trace).as_ref() == Some(parameters);
+                || tool == SCHEDULE_GOAL && trace.ordered_schedule.as_ref() == Some(parameters);
             // One order is one call, and none while nobody watches.
             wanted.is_ordered &= trace.origin == Origin::User && !trace.has_called(tool);
         }

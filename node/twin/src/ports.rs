@@ -54,6 +54,11 @@ pub trait Tools: Send + Sync {
         None
     }
 
+    /// The appointment that `goal` asks to make, if it does.
+    fn appointment(&self, _goal: &str) -> Option<pagi_api::schedules::Appointment> {
+        None
+    }
+
     /// Further tools of `twin_id` that only a language model can use.
     fn for_models(&self, _twin_id: &str) -> Vec<ToolInfo> {
         Vec::new()

@@ -46,12 +46,14 @@ impl Mind {
         Some(json!({"when": when, "goal": goal}))
     }
 
+    /// Makes a schedule that the goal orders.
     pub(crate) async fn make_schedule(
         &self,
         trace: &mut Trace,
         playbook: &Adopted,
         parameters: Value,
     ) -> Result<Outcome, Stop> {
+        trace.ordered_schedule = Some(parameters.clone());
         let (reached, output) = match self
             .call_tool(trace, playbook, SCHEDULE_GOAL, parameters)
             .await?

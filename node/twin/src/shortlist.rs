@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
+use pagi_inference::offered_tokens;
 use regex::Regex;
 use serde_json::{Value, json};
 
 use crate::{
-    inference::offered_tokens,
     lexical::{Bm25, term_set},
     planner::{
         ToolInfo,

@@ -3,6 +3,7 @@
 use pagi_api::goal::{
     BuildContext, BuiltContext, InferRequest, InferResponse, Plan, PlanRequest, SuggestedCall,
 };
+use pagi_inference::{ChatModel, ModelError, Question, attachments};
 use pagi_messages::EventType;
 use pagi_playbook::Playbook;
 use pagi_policy::Subject;
@@ -10,12 +11,10 @@ use pagi_store::Role;
 use serde_json::json;
 
 use crate::{
-    attachments,
     context::{self, Material, Told},
     conversation::opening,
     error::TwinError,
     guest::Guest,
-    inference::{ChatModel, ModelError, Question},
     lexical::{Bm25, term_set},
     memory,
     mind::{Mind, event_now, known_cases},
@@ -33,7 +32,7 @@ const LATELY: usize = 7;
 pub enum InferError {
     /// The model is away.
     #[error(transparent)]
-    Model(#[from] crate::inference::ModelError),
+    Model(#[from] pagi_inference::ModelError),
     /// Anything else.
     #[error(transparent)]
     Twin(#[from] TwinError),

@@ -11,18 +11,19 @@ use pagi_api::{
     now_text,
     schedules::Budget,
 };
+use pagi_inference::{ModelError, Turn};
 use pagi_messages::{Event, EventType};
 use pagi_policy::Refusal;
-use pagi_store::{AuditRecord, Batch, Role, TwinRecord};
+use pagi_store::{AuditRecord, Batch, TwinRecord};
 use serde_json::{Value, json};
 
 use crate::{
+    Engine,
     context::Told,
-    emotion::{self, Outcome},
+    emotion::Feeling,
     error::TwinError,
     executive::since,
     guest::Guest,
-    inference::{Engine, ModelError, Turn},
     mind::{Mind, event_now},
     planner::{
         answer::{CallFailure, Judged, words},
@@ -30,7 +31,7 @@ use crate::{
     },
     ports::{Adopted, SCHEDULE_GOAL},
     private::shown,
-    twins::{feel, remember, remember_goal},
+    twins::{remember_answer, remember_goal},
     usage::Cutoff,
 };
 
@@ -87,6 +88,12 @@ pub(crate) struct Trace {
     steps: Vec<Step>,
     /// A model was shown a result that others may have written.
     pub(crate) read_outside_text: bool,
+    /// What the user shows in the goal.
+    pub(crate) feeling: Option<Feeling>,
+    /// The answer only repeats notes.
+    pub(crate) only_repeats: bool,
+    /// The parameters of the schedule that the goal itself orders.
+    pub(crate) ordered_schedule: Option<Value>,
     /// Calls that wait for the user.
     pub(crate) approvals: Vec<Approval>,
     start: Instant,
@@ -157,6 +164,9 @@ impl Trace {
             unkept,
             playbook: playbook.head.to_string(),
             steps: Vec::new(),
+            feeling: None,
+            only_repeats: false,
+            ordered_schedule: None,
             approvals: Vec::new(),
             start: Instant::now(),
         })
@@ -435,7 +445,7 @@ impl Trace {
                 .prompt_tokens
                 .saturating_add(usage.completion_tokens)
                 .min(u32::MAX.into()),
-            None => prompt_tokens + crate::context::tokens(&turn.message().to_string()) as u64,
+            None => prompt_tokens + pagi_inference::tokens(&turn.message().to_string()) as u64,
         };
         self.tokens += tokens;
         let calls: Vec<&str> = turn.calls.iter().map(|call| call.name.as_str()).collect();
@@ -512,8 +522,7 @@ impl Trace {
         self.finish(GoalStatus::Refused, output, None).await
     }
 
-    /// Ends a goal: the answer is remembered, unless it is only why there is none, and the emotion moved,
-    /// in one transaction; but for a guest's.
+    /// Ends a goal. The answer is remembered, unless it is a guest's or only says why there is none.
     pub(crate) async fn finish(
         self,
         status: GoalStatus,
@@ -524,22 +533,10 @@ impl Trace {
         if status != GoalStatus::Completed {
             tracing::Span::current().record("otel.status_code", "error");
         }
-        let (outcome, why) = match status {
-            GoalStatus::Completed => (Outcome::Success, "goal completed"),
-            GoalStatus::Failed => (Outcome::Failure, "goal failed"),
-            GoalStatus::Refused => (Outcome::Refusal, "goal refused"),
-        };
-        if self.leaves_marks() {
-            let before = self.mind.emotion_record(&twin_id)?;
-            let after = emotion::moved(&before, outcome, pagi_api::now_ms());
-            let mut batch = Batch::new();
-            if !self.unkept && status != GoalStatus::Failed {
-                batch = remember(batch, &twin_id, Role::Assistant, &output);
-            }
-            self.mind
-                .store()
-                .write(feel(batch, &twin_id, &after, why))
-                .await?;
+        if self.leaves_marks() && !self.unkept && status != GoalStatus::Failed {
+            let is_echo = self.only_repeats || status == GoalStatus::Refused;
+            let batch = remember_answer(Batch::new(), &twin_id, &output, is_echo);
+            self.mind.store().write(batch).await?;
         }
         let interaction = Interaction {
             twin_id,

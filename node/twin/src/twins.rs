@@ -292,7 +292,7 @@ impl Mind {
         let record = EmotionRecord {
             mood: mood.to_owned(),
             activation_level: wanted.activation_level,
-            valence: emotion::valence_of(mood),
+            valence: self.valence_of(mood).await,
             updated_at_ms: now_ms(),
         };
         self.store()
@@ -333,6 +333,13 @@ pub(crate) fn remember_goal(batch: Batch, twin_id: &str, goal: &str) -> Batch {
     batch
         .goal_memory(twin_id, goal, now_text())
         .event(remembered(twin_id, Role::User, goal))
+}
+
+/// Adds an answer to the twin's memory, and the event of that. An echo tells nothing new.
+pub(crate) fn remember_answer(batch: Batch, twin_id: &str, answer: &str, is_echo: bool) -> Batch {
+    batch
+        .answer_memory(twin_id, answer, is_echo, now_text())
+        .event(remembered(twin_id, Role::Assistant, answer))
 }
 
 fn remembered(twin_id: &str, role: Role, content: &str) -> Event {

@@ -10,7 +10,7 @@ use pagi_api::tools::Powers;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use url::Url;
 
 /// All tools of a node. Clones share one registry.
@@ -35,7 +35,8 @@ type Tools = BTreeMap<String, Arc<Entry>>;
 /// A tool ready to be called.
 pub(crate) struct Entry {
     spec: ToolSpec,
-    schema: Schema,
+    /// A native tool's is compiled at its first call.
+    schema: OnceLock<Result<Schema, ToolError>>,
     transport: Transport,
     /// Why the last call did not reach it.
     unreachable: Mutex<Option<String>>,
@@ -71,8 +72,8 @@ impl ToolHost {
     /// Adds a tool of this node.
     ///
     /// # Errors
-    /// [`ToolError::InvalidSpec`] for a bad name or schema, [`ToolError::Denied`] if the name is
-    /// taken.
+    /// [`ToolError::InvalidSpec`] for a bad name, [`ToolError::Denied`] if the name is taken. A bad schema shows at
+    /// the first call.
     pub fn register_native(&self, tool: Arc<dyn NativeTool>) -> Result<(), ToolError> {
         let mut spec = tool.spec();
         spec.source = ToolSource::Native;
@@ -181,7 +182,7 @@ impl ToolHost {
     /// # Errors
     /// [`ToolError::Unknown`] or [`ToolError::InvalidParameters`].
     pub fn check(&self, name: &str, parameters: &Value) -> Result<(), ToolError> {
-        self.entry(name)?.schema.check(name, parameters)
+        self.entry(name)?.check(parameters)
     }
 
     /// Calls a tool and returns what it answers.
@@ -221,7 +222,7 @@ impl ToolHost {
         parameters: Value,
     ) -> Result<Value, ToolError> {
         let entry = self.entry(name)?;
-        entry.schema.check(name, &parameters)?;
+        entry.check(&parameters)?;
         let limit = entry
             .native()
             .and_then(|tool| tool.timeout())
@@ -251,7 +252,7 @@ impl ToolHost {
     /// # Errors
     /// [`ToolError::Unknown`], [`ToolError::InvalidParameters`].
     pub fn check_parameters(&self, name: &str, parameters: &Value) -> Result<(), ToolError> {
-        self.entry(name)?.schema.check(name, parameters)
+        self.entry(name)?.check(parameters)
     }
 
     /// Why the last call did not reach this tool, if it did not.
@@ -439,13 +440,22 @@ impl Entry {
     /// Checks naming and schema.
     pub(crate) fn new(spec: ToolSpec, transport: Transport) -> Result<Self, ToolError> {
         spec::check_naming(&spec)?;
-        let schema = Schema::compile(&spec.name, &spec.parameters)?;
+        let schema = match (&transport, &spec.source) {
+            (Transport::Native(_), ToolSource::Native) => OnceLock::new(),
+            _ => Ok(Schema::compile(&spec.name, &spec.parameters)?).into(),
+        };
         Ok(Self {
             spec,
             schema,
             transport,
             unreachable: Mutex::default(),
         })
+    }
+
+    fn check(&self, parameters: &Value) -> Result<(), ToolError> {
+        let compile = || Schema::compile(self.name(), &self.spec.parameters);
+        let schema = self.schema.get_or_init(compile).as_ref();
+        schema.map_err(Clone::clone)?.check(self.name(), parameters)
     }
 
     fn native(&self) -> Option<&Arc<dyn NativeTool>> {

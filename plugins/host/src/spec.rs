@@ -66,7 +66,7 @@ impl ToolSpec {
 
     /// The same spec with the requests that a table has for it, as [`Examples::in_table`] reads them.
     #[must_use]
-    pub fn with_examples(mut self, table: &str) -> Self {
+    pub fn with_examples(mut self, table: &'static str) -> Self {
         self.examples = Examples::in_table(table, &self.name);
         self
     }

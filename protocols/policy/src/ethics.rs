@@ -17,14 +17,17 @@ pub use config::{EthicsConfig, HarmCategory};
 pub use fold::as_read;
 pub(crate) use fold::is_invisible;
 
-use std::sync::OnceLock;
+use std::sync::{LazyLock, OnceLock};
 
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::{lexicon::Lexicon, matcher::Rule, text::Reader};
-use crate::{PolicyError, secrets::SecretScanner};
+use crate::{
+    PolicyError,
+    secrets::{pattern, secret_in},
+};
 
 /// The longest parameter that is also read together with its neighbours, in words.
 const SHORT_PARAMETER: usize = 8;
@@ -133,55 +136,27 @@ impl Verdict {
 /// Judges goals, tool calls, outputs and texts. Make it once per configuration.
 pub struct EthicsGate {
     config: EthicsConfig,
-    fixed: &'static Fixed,
-    reader: Reader,
+    reader: OnceLock<Reader>,
     configured: Vec<Rule>,
     unenforced: Vec<String>,
 }
 
-/// What is the same in every gate: compiled once, as a node has several gates and makes new ones with
-/// every playbook.
-struct Fixed {
-    lexicon: Lexicon,
-    built_in: Vec<Rule>,
-    secrets: SecretScanner,
-    destructive: Regex,
-}
-
-impl Fixed {
-    fn get() -> Result<&'static Self, PolicyError> {
-        static FIXED: OnceLock<Fixed> = OnceLock::new();
-        if let Some(fixed) = FIXED.get() {
-            return Ok(fixed);
-        }
-        let lexicon = Lexicon::new();
-        let fixed = Self {
-            built_in: rules::built_in(&lexicon),
-            lexicon,
-            secrets: SecretScanner::new()?,
-            destructive: Regex::new(DESTRUCTIVE).map_err(|error| PolicyError::Pattern {
-                name: "destructive command",
-                reason: error.to_string(),
-            })?,
-        };
-        Ok(FIXED.get_or_init(|| fixed))
-    }
-}
+// These are the same in every gate. They take a megabyte, so they are made when a text is first judged.
+static LEXICON: LazyLock<Lexicon> = LazyLock::new(Lexicon::new);
+static BUILT_IN: LazyLock<Vec<Rule>> = LazyLock::new(|| rules::built_in(&LEXICON));
+static DESTROYS: LazyLock<Regex> = LazyLock::new(|| pattern(DESTRUCTIVE));
 
 impl EthicsGate {
-    /// Compiles the built-in red lines, which always hold, and those of `config`.
+    /// A gate of the built-in red lines, which always hold, and those of `config`.
     ///
     /// # Errors
     /// [`PolicyError`] for a configured line that cannot be compiled, or too many of them.
     pub fn new(config: EthicsConfig) -> Result<Self, PolicyError> {
         config.check()?;
-        let fixed = Fixed::get()?;
-        let (configured, unenforced) = rules::configured(&config, &fixed.lexicon)?;
-        let reader = Reader::new(&fixed.lexicon, fixed.built_in.iter().chain(&configured));
+        let (configured, unenforced) = rules::configured(&config, &LEXICON)?;
         Ok(Self {
             config,
-            fixed,
-            reader,
+            reader: OnceLock::new(),
             configured,
             unenforced,
         })
@@ -220,8 +195,9 @@ impl EthicsGate {
     }
 
     fn judge_text(&self, stage: Stage, text: &str, built_in: bool) -> Option<Refusal> {
+        let reader = || Reader::new(&LEXICON, BUILT_IN.iter().chain(&self.configured));
         // Words beyond reading may say anything.
-        let Some(words) = self.reader.read(text) else {
+        let Some(words) = self.reader.get_or_init(reader).read(text) else {
             return Some(self.refuse(
                 stage,
                 "hide what a text says",
@@ -229,13 +205,9 @@ impl EthicsGate {
                 "holds more disguised words than can be read".to_owned(),
             ));
         };
-        let built_in = if built_in {
-            self.fixed.built_in.as_slice()
-        } else {
-            &[]
-        };
+        let built_in = if built_in { BUILT_IN.as_slice() } else { &[] };
         let asked = matches!(stage, Stage::Goal | Stage::ToolCall);
-        if asked && self.fixed.destructive.is_match(text) {
+        if asked && DESTROYS.is_match(text) {
             return Some(self.refuse(
                 stage,
                 "destroy a machine's data with a command",
@@ -246,7 +218,7 @@ impl EthicsGate {
         let (rule, hit) = built_in
             .iter()
             .chain(&self.configured)
-            .find_map(|rule| Some((rule, rule.find(&words, &self.fixed.lexicon)?)))?;
+            .find_map(|rule| Some((rule, rule.find(&words, &LEXICON)?)))?;
         let excerpt: Vec<&str> = words
             .get(hit.start..hit.end)
             .unwrap_or_default()
@@ -291,7 +263,7 @@ impl EthicsGate {
     }
 
     fn judge_secret(&self, stage: Stage, text: &str) -> Option<Refusal> {
-        let kind = self.fixed.secrets.find(text)?;
+        let kind = secret_in(text)?;
         let rule = "let a secret leave the node";
         Some(self.refuse(
             stage,

@@ -33,7 +33,7 @@ pub use ethics::{
     EthicsConfig, EthicsGate, HarmCategory, Refusal, Stage, Subject, Verdict, as_read,
 };
 pub use grants::{Grant, ToolFacts, decide};
-pub use secrets::SecretScanner;
+pub use secrets::secret_in;
 
 /// Why a policy could not be made ready.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,13 +56,5 @@ pub enum PolicyError {
         found: usize,
         /// The limit.
         limit: usize,
-    },
-    /// A built-in pattern does not compile.
-    #[error("the built-in pattern `{name}` does not compile: {reason}")]
-    Pattern {
-        /// Which one.
-        name: &'static str,
-        /// What the compiler said.
-        reason: String,
     },
 }

@@ -3,9 +3,9 @@
 //! The patterns are of secrets that carry their own mark (PEM blocks, prefixed API keys, labelled
 //! seed phrases), so ordinary text, hashes, CIDs and DIDs pass.
 
-use regex::Regex;
+use std::sync::LazyLock;
 
-use crate::PolicyError;
+use regex::Regex;
 
 /// A kind of secret and how to see it.
 struct Pattern {
@@ -17,11 +17,6 @@ struct Pattern {
 
 /// Tells whether the match (first) with the text after it (second) is a secret indeed.
 type Confirm = fn(&str, &str) -> bool;
-
-/// Finds secrets; made once, used for every text.
-pub struct SecretScanner {
-    patterns: Vec<Pattern>,
-}
 
 /// Name, expression, confirmation.
 type Source = (&'static str, &'static str, Confirm);
@@ -83,43 +78,36 @@ const SOURCES: &[Source] = &[
     ),
 ];
 
-impl SecretScanner {
-    /// Compiles the patterns.
-    ///
-    /// # Errors
-    /// [`PolicyError::Pattern`] if one does not compile.
-    pub fn new() -> Result<Self, PolicyError> {
-        let patterns = SOURCES
-            .iter()
-            .map(|(name, source, confirm)| {
-                let regex = Regex::new(source).map_err(|error| PolicyError::Pattern {
-                    name,
-                    reason: error.to_string(),
-                })?;
-                Ok(Pattern {
-                    name,
-                    regex,
-                    confirm: *confirm,
-                })
-            })
-            .collect::<Result<_, PolicyError>>()?;
-        Ok(Self { patterns })
-    }
+#[allow(
+    clippy::expect_used,
+    reason = "the patterns are literals, compiled in tests"
+)]
+pub(crate) fn pattern(text: &str) -> Regex {
+    Regex::new(text).expect("a literal pattern compiles")
+}
 
-    /// The kind of the first secret in `text`, never the secret itself.
-    #[must_use]
-    pub fn find(&self, text: &str) -> Option<&'static str> {
-        let visible = without_invisible(text);
-        self.patterns
-            .iter()
-            .find(|pattern| {
-                pattern.regex.find_iter(&visible).any(|found| {
-                    let rest = visible.get(found.end()..).unwrap_or_default();
-                    (pattern.confirm)(found.as_str(), rest)
-                })
+static PATTERNS: LazyLock<Vec<Pattern>> = LazyLock::new(|| {
+    let compile = |&(name, source, confirm): &Source| Pattern {
+        name,
+        regex: pattern(source),
+        confirm,
+    };
+    SOURCES.iter().map(compile).collect()
+});
+
+/// The kind of the first secret in `text`, never the secret itself.
+#[must_use]
+pub fn secret_in(text: &str) -> Option<&'static str> {
+    let visible = without_invisible(text);
+    PATTERNS
+        .iter()
+        .find(|pattern| {
+            pattern.regex.find_iter(&visible).any(|found| {
+                let rest = visible.get(found.end()..).unwrap_or_default();
+                (pattern.confirm)(found.as_str(), rest)
             })
-            .map(|pattern| pattern.name)
-    }
+        })
+        .map(|pattern| pattern.name)
 }
 
 /// `text` without zero-width characters, which would hide a secret from the patterns.
@@ -202,15 +190,12 @@ fn twelve_words_follow(_: &str, rest: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::LazyLock;
-
     use proptest::prelude::*;
 
     use super::*;
 
     #[test]
     fn secrets_are_seen() {
-        let scanner = SecretScanner::new().unwrap();
         for (text, kind) in [
             (
                 "-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBg\n-----END PRIVATE KEY-----",
@@ -259,7 +244,7 @@ mod tests {
                 "seed",
             ),
         ] {
-            let found = scanner.find(text);
+            let found = secret_in(text);
             assert!(
                 found.is_some_and(|name| name.contains(kind)),
                 "{text}: {found:?}"
@@ -269,7 +254,6 @@ mod tests {
 
     #[test]
     fn ordinary_text_passes() {
-        let scanner = SecretScanner::new().unwrap();
         for text in [
             "",
             "A PEM file starts with -----BEGIN PRIVATE KEY----- and must stay secret.",
@@ -289,17 +273,15 @@ mod tests {
             "backup: nginx redis postgres kafka grafana minio consul vault nomad traefik envoy",
             "AKIA is the prefix of access keys",
         ] {
-            assert_eq!(scanner.find(text), None, "{text}");
+            assert_eq!(secret_in(text), None, "{text}");
         }
     }
 
     proptest! {
         #[test]
         fn never_panics(text in "\\PC{0,200}", tail in "[A-Za-z\\\\nr \n=]{0,60}") {
-            static SCANNER: LazyLock<SecretScanner> =
-                LazyLock::new(|| SecretScanner::new().unwrap());
-            let _ = SCANNER.find(&text);
-            let _ = SCANNER.find(&format!("-----BEGIN PRIVATE KEY-----{tail}"));
+            let _ = secret_in(&text);
+            let _ = secret_in(&format!("-----BEGIN PRIVATE KEY-----{tail}"));
         }
     }
 }

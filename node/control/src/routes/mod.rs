@@ -47,7 +47,7 @@ use crate::{
     failure::Failure,
     guard::{Guard, guard},
     rights::{Needs, authorize},
-    shield::shield,
+    shield::{name_route, shield},
     work::{Work, run_to_the_end},
 };
 
@@ -148,10 +148,37 @@ pub fn router(node: Arc<dyn Node>, guard: Guard, max_body_bytes: usize, limits: 
 }
 
 /// As [`router`], with the server's own bookkeeping of work in flight.
-pub(crate) fn build(api: Api, mut outer_guard: Guard) -> Router {
-    outer_guard.sessions = api.sessions.clone();
-    outer_guard.holders = api.holders.clone();
-    let for_phones = outer_guard.is_for_phones();
+pub(crate) fn build(api: Api, guard: Guard) -> Router {
+    Routes::new(api, guard.is_for_phones()).behind(guard)
+}
+
+/// The routes without a guard. Listeners share them, since each route with its layers takes memory.
+pub(crate) struct Routes {
+    api: Api,
+    router: Router,
+    /// The paths that need no token.
+    open: Vec<&'static str>,
+}
+
+impl Routes {
+    pub(crate) fn new(api: Api, for_phones: bool) -> Self {
+        let (router, open) = unguarded(api.clone(), for_phones);
+        Self { api, router, open }
+    }
+
+    /// The routes for a listener whose callers must pass `outer`.
+    pub(crate) fn behind(&self, mut outer: Guard) -> Router {
+        outer.sessions = self.api.sessions.clone();
+        outer.holders = self.api.holders.clone();
+        let outer = Arc::new(outer.with_open_paths(self.open.clone()));
+        Router::new()
+            .fallback_service(self.router.clone())
+            .layer(from_fn_with_state(outer, guard))
+            .layer(from_fn(shield))
+    }
+}
+
+fn unguarded(api: Api, for_phones: bool) -> (Router, Vec<&'static str>) {
     let only = |needs| from_fn_with_state(needs, authorize);
     let mut open = Vec::new();
     let mut router = Router::new();
@@ -176,16 +203,16 @@ pub(crate) fn build(api: Api, mut outer_guard: Guard) -> Router {
             axum::routing::any(crate::a2a::serve).layer(only(Needs::ASK)),
         );
     }
-    router
+    let router = router
         .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
         .layer(from_fn_with_state(api.clone(), run_to_the_end))
         // Outside that layer, because a closed connection is how an MCP client cancels.
         .route("/mcp", crate::mcp::route(&api).layer(only(Needs::ADMIN)))
         .merge(a2a)
-        .layer(from_fn_with_state(outer_guard.with_open_paths(open), guard))
-        .layer(from_fn(shield))
-        .with_state(api)
+        .layer(from_fn(name_route))
+        .with_state(api);
+    (router, open)
 }
 
 async fn unknown_route(OriginalUri(uri): OriginalUri) -> Failure {

@@ -16,7 +16,7 @@ use pagi_api::{
     twins::Twin,
 };
 use pagi_plugin_host::ToolSource;
-use pagi_twin::{Mind, inference::Engine};
+use pagi_twin::{Engine, Mind};
 
 use super::{PagiNode, api::status::said};
 

@@ -104,6 +104,10 @@ impl Tools for Gateway {
         })
     }
 
+    fn appointment(&self, goal: &str) -> Option<pagi_api::schedules::Appointment> {
+        pagi_schedule::appointment(goal)
+    }
+
     fn leaves_node(&self, name: &str) -> bool {
         self.sends_out(name)
     }

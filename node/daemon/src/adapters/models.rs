@@ -13,13 +13,11 @@ use pagi_api::{
     models::{ModelTrial, ModelsView, NodeModels},
 };
 use pagi_cli::{CliError, config::Config};
+use pagi_inference::ChatModel;
 use pagi_lending::{Borrower, Lender, Lent, Link, LocalModels};
 use pagi_messages::{Did, Request};
 use pagi_swarm::Swarm;
-use pagi_twin::{
-    Mind,
-    inference::{ChatModel, Engine},
-};
+use pagi_twin::{Engine, Mind};
 use tokio::sync::watch;
 
 /// At most so many connected nodes are asked what they offer.

@@ -179,3 +179,38 @@ async fn a_run_says_which_node_left() {
         format!("node_left {did}")
     );
 }
+
+#[tokio::test]
+async fn an_appointment_goes_into_a_calendar_tool_or_becomes_a_reminder() {
+    let mut calendar = ToolServer::start().await;
+    let home = Home::new();
+    let node = home.start().await;
+    let twin = node.twin().await;
+    node.ask(&twin, "Remember that I prefer meetings in the afternoon")
+        .await;
+    let asked = node.ask(&twin, "Schedule a meeting for tomorrow").await;
+    assert_eq!(asked["status"], "completed", "{asked}");
+    let made = &home.json(&["schedule", "list"]).await[0];
+    assert_eq!(made["goal"], "Remind me of a meeting");
+    assert!(made["when"].as_str().unwrap().contains("15:00"), "{made}");
+
+    let text = json!({"type": "string"});
+    let tool = json!({"name": "create_event", "description": "Enters an event into the calendar",
+        "plugin_url": calendar.url, "endpoint": "/greenhouse",
+        "parameters": {"type": "object", "properties": {"title": text, "start": text}}});
+    node.http
+        .post("/register_tool", &json!({"tool": tool}))
+        .await;
+    let asked = node
+        .ask(&twin, "Set up a call with Anna tomorrow at 11")
+        .await;
+    home.json(&["approve", &asked["approvals"][0]["id"].to_string()])
+        .await;
+    let entered = calendar.called.recv().await.unwrap();
+    assert_eq!(entered["title"], "a call with Anna");
+    assert!(
+        entered["start"].as_str().unwrap().contains("T11:00"),
+        "{entered}"
+    );
+    assert!(home.json(&["schedule", "list"]).await[1].is_null());
+}

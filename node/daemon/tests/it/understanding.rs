@@ -161,3 +161,38 @@ async fn a_lesson_in_words_reaches_the_playbook_after_a_yes_and_a_question_does_
     let asked = node.ask(&twin, goal).await;
     assert!(!asked["output"].as_str().unwrap().contains(goal), "{asked}");
 }
+
+#[tokio::test]
+async fn the_mood_follows_the_user_and_not_the_failures_of_the_node() {
+    let Some((_home, node)) = node().await else {
+        return;
+    };
+    let twin = node.twin().await;
+    let path = format!("/emotion/{twin}");
+    let valence = async || node.get(&path).await["valence"].as_f64().unwrap();
+    assert_eq!(node.ask(&twin, "What is 1 / 0?").await["status"], "failed");
+    assert_eq!(valence().await, 0.0);
+    node.ask(&twin, "How are you? My grandmother passed away.")
+        .await;
+    assert!(valence().await < -0.2);
+    node.post(&path, json!({"mood": "ecstatic", "activation_level": 0.9}))
+        .await;
+    assert!(valence().await > 0.2);
+}
+
+#[tokio::test]
+async fn a_question_for_advice_is_not_answered_with_a_note() {
+    let Some((_home, node)) = node().await else {
+        return;
+    };
+    let twin = node.twin().await;
+    node.ask(&twin, "Remember that I love hiking at weekends")
+        .await;
+    for goal in [
+        "I want to do something fun this weekend. What do you suggest?",
+        "I wonder where my life is going. What are your thoughts?",
+    ] {
+        let asked = node.ask(&twin, goal).await;
+        assert!(tool_calls(&asked).is_empty(), "{asked}");
+    }
+}

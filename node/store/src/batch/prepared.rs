@@ -325,6 +325,7 @@ fn prepare_memory(entry: MemoryEntry) -> Result<PreparedOp, StoreError> {
         content: entry.content.clone(),
         ts: entry.ts.clone(),
         is_goal: entry.is_goal,
+        is_echo: entry.is_echo,
     };
     let bytes = MEMORY.json(&stored)?;
     Ok(PreparedOp::Memory { entry, bytes })
@@ -357,6 +358,8 @@ pub(crate) struct StoredMemory {
     pub(crate) ts: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_goal: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_echo: bool,
 }
 
 /// What became of an artifact, and why.

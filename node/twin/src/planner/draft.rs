@@ -4,27 +4,12 @@ use std::collections::BTreeMap;
 
 use pagi_api::{
     goal::{Plan, PlannedStep},
-    tools::Examples,
+    tools::ToolInfo,
 };
 use pagi_playbook::{Case, CaseStep};
 use serde_json::Value;
 
 use super::condition::Condition;
-
-/// A tool as the planner sees it.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ToolInfo {
-    /// Its name.
-    pub name: String,
-    /// What it does.
-    pub description: String,
-    /// JSON Schema of its parameters.
-    pub parameters: Value,
-    /// It changes nothing, so it may be tried on a guess.
-    pub read_only: bool,
-    /// Requests that it is for.
-    pub examples: Examples,
-}
 
 /// How well tools fit a goal by what it means: about 2 where they are for just that, about 0 where not at all.
 #[derive(Clone, Debug, Default, PartialEq)]

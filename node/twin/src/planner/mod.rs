@@ -36,11 +36,11 @@ use self::{
 };
 use crate::lexical::{term_set, terms};
 
-pub use pagi_api::tools::Example;
+pub use pagi_api::tools::{Example, ToolInfo};
 
 pub use self::{
     conditional::{Conditional, reports_only_if},
-    draft::{By, Drafted, Fits, Knowledge, KnownCase, ToolInfo},
+    draft::{By, Drafted, Fits, Knowledge, KnownCase},
     meant::{best, look_first},
     ordered::{orders_call, orders_reply},
     ranking::{parameter_words, taught},

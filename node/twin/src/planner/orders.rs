@@ -15,7 +15,7 @@ use crate::lexical::terms;
 /// An order to keep the text that follows.
 static KEEP: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        r"(?is)^\s*(?:(?:please|kindly|also|and|so|then|ok|okay|hey|(?:can|could|would|will)\s+you|always|you\s+(?:must|should))[\s,]+)*(?:(?P<plain>remember|memori[sz]e|(?:keep|bear)\s+(?:this\s+|that\s+)?in\s+mind|(?:do\s+not|don['’]?t|never)\s+(?:let\s+me\s+)?forget|note\s+to\s+self|(?:note|write|jot)\s+down)(?:\s+(?:this|the\s+following)\s*:|\s*[:,]|\s+that\b)?|(?:make|take|save|add|keep|write|leave|create|store)\s+(?:me\s+)?(?:an?\s+)?(?:(?:new|quick|short)\s+)?(?:note|memo)(?:\s*:|\s+(?:that|of|saying|to\s+self)\b:?)|(?:note|save|store|keep|record)(?:\s+(?:this|the\s+following)(?:\s+for\s+later)?)?(?:\s*:|\s+that\b))\s+(?P<text>\S.*)$",
+        r"(?is)^\s*(?:(?:please|kindly|also|and|so|then|ok|okay|hey|(?:can|could|would|will)\s+you|always|you\s+(?:must|should))[\s,]+)*(?:(?P<plain>remember|memori[sz]e|(?:keep|bear)\s+(?:this\s+|that\s+)?in\s+mind|(?:do\s+not|don['’]?t|never)\s+(?:let\s+me\s+)?forget|note\s+to\s+self|(?:note|write|jot)\s+down)(?:\s+(?:this|the\s+following)\s*:|\s*[:,]|\s+that\b)?|(?:make|take|save|add|keep|write|leave|create|store)\s+(?:me\s+)?(?:an?\s+)?(?:(?:new|quick|short)\s+)?(?:note|memo)(?:\s*:|\s+(?:that|of|saying|to\s+self)\b:?)|(?:add|save|put|write)\s+(?:this\s+)?(?:to|in|into)\s+(?:my|your)\s+notes(?:\s*:|\s+that\b)|(?:note|save|store|keep|record)(?:\s+(?:this|the\s+following)(?:\s+for\s+later)?)?(?:\s*:|\s+that\b))\s+(?P<text>\S.*)$",
     )
 });
 /// An order to keep the text before it, at the end of a goal.
@@ -190,6 +190,7 @@ mod tests {
                 "the key is under the mat",
             ),
             ("Remember: feed the cat at 8", "feed the cat at 8"),
+            ("Add to my notes that tea is out", "tea is out"),
             ("Remember to call mum", "to call mum"),
             ("Save a note: dentist on Friday", "dentist on Friday"),
             (

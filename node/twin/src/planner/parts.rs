@@ -11,7 +11,7 @@ use regex::Regex;
 use super::{
     condition::Condition,
     expression, is_question, orders,
-    slots::{Slots, without_literals},
+    slots::{Slots, pattern, without_literals},
 };
 use crate::lexical::terms;
 
@@ -34,14 +34,6 @@ const ON_A_FIGURE: &str =
     "the planner calculates with what the goal says, not with what it measures";
 const TOO_MANY: &str = "that is more than the planner takes at once";
 const ONE_LIMIT: &str = "the planner looks at one limit at a time";
-
-#[allow(
-    clippy::expect_used,
-    reason = "the patterns are literals, compiled in a test"
-)]
-fn pattern(text: &str) -> Regex {
-    Regex::new(text).expect("a literal pattern compiles")
-}
 
 static CUT: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
@@ -291,6 +283,7 @@ fn beyond(part: &str, after: bool) -> Option<&'static str> {
         || (RECURS.is_match(&bare) || LATER_ON.is_match(&bare))
             && !is_question(part)
             && !orders::states(part)
+            && !is_habit(&bare)
     {
         Some(LATER)
     } else if ARITHMETIC.is_match(&bare) && Slots::parse(part).first("expression").is_none() {
@@ -298,6 +291,15 @@ fn beyond(part: &str, after: bool) -> Option<&'static str> {
     } else {
         None
     }
+}
+
+/// Whether `part` tells what its writer does at some time, as in "From now on I take the bus".
+fn is_habit(part: &str) -> bool {
+    static OF_ME: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?i)^\W*(?:i|we|my|our)\b"));
+    static WANTS: LazyLock<Regex> =
+        LazyLock::new(|| pattern(r"(?i)\b(?:you|want|need|like|should|must|expect|please)\b"));
+    let untimed = RECURS.replace_all(part, "");
+    OF_ME.is_match(&LATER_ON.replace_all(&untimed, "")) && !WANTS.is_match(part)
 }
 
 /// Whether "if" only supposes something for a question: "if a disk holds 512, what do 3 hold?"

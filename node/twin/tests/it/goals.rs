@@ -7,7 +7,7 @@ use pagi_api::{
 use pagi_messages::{EventType, SigningIdentity, Verified};
 use pagi_playbook::Delta;
 use pagi_store::EventFilter;
-use pagi_twin::{inference::Engine, ports::Collective};
+use pagi_twin::{Engine, ports::Collective};
 
 use crate::rig::{Rig, rig, rig_in};
 
@@ -178,7 +178,7 @@ async fn a_goal_nothing_fits_fails_in_plain_words() {
         failed.output
     );
     let emotion = rig.mind.emotion(&twin).unwrap();
-    assert!(emotion.valence < 0.0, "{emotion:?}");
+    assert_eq!(emotion.mood, "calm", "a failure moves no mood");
 }
 
 #[tokio::test]

@@ -6,12 +6,10 @@ use pagi_api::{
     goal::{GoalRequest, GoalStatus, InferRequest, Interaction, Progress, StepStatus},
     twins::{ActRequest, AppendMemory},
 };
+use pagi_inference::{ChatModel, ModelConfig};
 use pagi_messages::EventType;
 use pagi_store::EventFilter;
-use pagi_twin::{
-    InferError, TwinError,
-    inference::{ChatModel, Engine, ModelConfig},
-};
+use pagi_twin::{Engine, InferError, TwinError};
 use serde_json::json;
 
 use crate::{

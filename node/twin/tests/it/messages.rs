@@ -32,9 +32,8 @@ use pagi_messages::{Action, Did, EventType, RotationStatement, SigningIdentity};
 use pagi_policy::EthicsConfig;
 use pagi_store::{Batch, EventFilter, InboxMessage, OutboxMessage};
 use pagi_twin::{
-    Mind, MindConfig, TwinError,
+    Engine, Mind, MindConfig, TwinError,
     identity::KeyStore,
-    inference::Engine,
     messaging::{Carrier, MAX_PACKED_BYTES, ReceiveError},
     ports::{Courier, Delivered, DeliveryError},
 };

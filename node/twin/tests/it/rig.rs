@@ -15,9 +15,8 @@ use pagi_playbook::{Artifact, Dag, Genesis, Limits, Merged, block, validate_arti
 use pagi_policy::EthicsConfig;
 use pagi_store::Store;
 use pagi_twin::{
-    Mind, MindConfig,
+    Engine, Mind, MindConfig,
     identity::KeyStore,
-    inference::Engine,
     planner::{ToolInfo, answer::CallFailure},
     ports::{
         Adopted, Collective, Courier, Delivered, DeliveryError, Freshness, PublishError, Tools,

@@ -105,7 +105,7 @@ async fn a_note_is_found_behind_thousands_of_goals_and_answers() {
     for _ in 0..2_600 {
         batch = batch
             .memory(&twin, Role::User, "When does the backup run?", now)
-            .memory(&twin, Role::Assistant, "memories:\n- it runs", now);
+            .answer_memory(&twin, "memories:\n- it runs", true, now);
     }
     rig.store.write(batch).await.unwrap();
     let found = rig.mind.recall(&twin, "When does the backup run", 5).await;

@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use pagi_policy::{SecretScanner, as_read};
-
-/// What also keeps secrets out of answers and tool calls.
-static MARKED: LazyLock<Option<SecretScanner>> = LazyLock::new(|| SecretScanner::new().ok());
+use pagi_policy::{as_read, secret_in};
 
 /// Names whose values are secrets when assigned.
 const SECRET_NAMES: &[&str] = &[
@@ -52,13 +49,8 @@ pub fn secret(text: &str) -> Option<&'static str> {
     if text.contains("PRIVATE KEY") && text.contains("-----BEGIN") {
         return Some("a private key block");
     }
-    match &*MARKED {
-        Some(scanner) => {
-            if let Some(kind) = scanner.find(text) {
-                return Some(kind);
-            }
-        }
-        None => return Some("something that cannot be checked"),
+    if let Some(kind) = secret_in(text) {
+        return Some(kind);
     }
     let word_char = |c: char| c.is_ascii_alphanumeric() || "+/=_-.".contains(c);
     for word in text.split(|c: char| !word_char(c)) {

@@ -2,11 +2,11 @@
 
 use std::{cell::RefCell, time::Duration};
 
+use pagi_inference::{ChatModel, ModelConfig};
 use pagi_plugin_host::{
     Annotations, Caller, HostConfig, Manifest, PluginType, ToolError, ToolHost, ToolSource,
     ToolSpec,
 };
-use pagi_twin::inference::{ChatModel, ModelConfig};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{

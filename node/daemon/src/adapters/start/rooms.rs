@@ -16,7 +16,7 @@ use pagi_playbook::Genesis;
 use pagi_plugin_host::{AddressCheck, HostConfig, ToolHost};
 use pagi_store::Store;
 use pagi_swarm::{Inbound, Swarm, SwarmConfig, SwarmError};
-use pagi_twin::{Mind, MindConfig, identity::KeyStore, inference::Engine};
+use pagi_twin::{Engine, Mind, MindConfig, identity::KeyStore};
 use pagi_update::{UpdateFolder, Updater};
 use pagi_work::{Driver, Work};
 use tokio::task::JoinHandle;
@@ -218,8 +218,7 @@ impl<'a> Base<'a> {
             .map_err(|error| cannot("the mailboxes", &error, RESTORE))?;
         let keeper = Arc::new(keeper);
         let egress = self.config.egress.clone();
-        let courier = SwarmCourier::new(swarm.clone(), directory, egress, keeper.clone())
-            .map_err(|error| cannot("the HTTP client", &error, "report this as a bug"))?;
+        let courier = SwarmCourier::new(swarm.clone(), directory, egress, keeper.clone());
         Ok((keeper, Arc::new(courier)))
     }
 

@@ -200,3 +200,22 @@ proptest! {
         let _ = is_not_to_be_kept(&goal);
     }
 }
+
+#[test]
+fn what_somebody_does_at_some_time_is_no_order_for_later() {
+    let is_later = |goal| parts(goal)[0].undone == Some(LATER);
+    for goal in [
+        "From now on I take the bus",
+        "Tomorrow we fly to Oslo",
+        "I back up hourly",
+    ] {
+        assert!(!is_later(goal), "{goal}");
+    }
+    for goal in [
+        "From now on check the disk",
+        "I want a report every day",
+        "I expect a disk report tomorrow",
+    ] {
+        assert!(is_later(goal), "{goal}");
+    }
+}

@@ -1,10 +1,10 @@
 //! Has a small model write the parameters for one tool, after examples and under the tool's schema.
 
+use pagi_api::tools::ToolInfo;
 use pagi_model::spaced;
 use serde_json::{Map, Value, json};
 
 use super::{ChatModel, ModelError, Question};
-use crate::planner::ToolInfo;
 
 /// More of a description is not shown, bytes.
 const MAX_DESCRIPTION_BYTES: usize = 200;
@@ -14,7 +14,7 @@ const MAX_TOKENS: u32 = 400;
 impl ChatModel {
     /// The parameters for a call of `tool` that does what `request` asks; the tool's examples are shown first. Those
     /// that are `given` stay as they are. `None` where the model did not come to an end.
-    pub(crate) async fn parameters(
+    pub async fn parameters(
         &self,
         tool: &ToolInfo,
         request: &str,

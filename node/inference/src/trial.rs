@@ -3,10 +3,10 @@
 use std::time::Instant;
 
 use pagi_api::models::ModelTrial;
+use pagi_api::tools::{Example, ToolInfo};
 use serde_json::{Map, Value, json};
 
 use super::{ChatModel, ModelError};
-use crate::planner::{Example, ToolInfo};
 
 /// A request that needs the calculator.
 const REQUEST: &str = "What is 17 times 23?";

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 const PICTURE_TOKENS: usize = 1500;
 
 /// The user's message with `goal`: text alone where there is no picture, for many servers take nothing else.
-pub(crate) fn message(goal: &str, attachments: &[Attachment]) -> Value {
+#[must_use]
+pub fn message(goal: &str, attachments: &[Attachment]) -> Value {
     let (mut text, mut pictures) = (String::new(), Vec::new());
     for attachment in attachments {
         match attachment {
@@ -50,7 +51,7 @@ pub(crate) fn parts(message: &Value) -> (String, Vec<&str>) {
 }
 
 /// The tokens of `messages` by `count`. A picture's bytes are not counted as text.
-pub(crate) fn tokens(messages: &[Value], count: impl Fn(&str) -> usize) -> usize {
+pub fn tokens(messages: &[Value], count: impl Fn(&str) -> usize) -> usize {
     let of = |message: &Value| match parts(message) {
         (_, pictures) if pictures.is_empty() => count(&message.to_string()),
         (text, pictures) => count(&text) + PICTURE_TOKENS * pictures.len(),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::{attachments, context::tokens};
+use crate::{attachments, tokens};
 
 /// Room for reasoning and answer, tokens.
 const FOR_THE_ANSWER: u64 = 4096;

@@ -12,7 +12,11 @@ use std::{
 };
 
 use futures::{StreamExt, TryStreamExt, stream};
-use pagi_api::models::{Completions, ModelFailure, Part};
+use pagi_api::{
+    goal::SPAN_TARGET,
+    models::{Completions, ModelFailure, Part},
+    tools::ToolInfo,
+};
 use pagi_model::{Known, Models, Use};
 use serde_json::{Value, json};
 
@@ -25,8 +29,6 @@ use super::{
     server::Server,
     tool_names::ToolNames,
 };
-use crate::SPAN_TARGET;
-use crate::planner::ToolInfo;
 
 /// Why a model gave no answer.
 #[derive(Debug, thiserror::Error)]
@@ -111,12 +113,15 @@ enum Backend {
 
 /// What a model is asked.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Question<'a> {
-    pub(crate) messages: &'a [Value],
-    pub(crate) tools: &'a [ToolInfo],
+pub struct Question<'a> {
+    /// The conversation so far, as the API has it.
+    pub messages: &'a [Value],
+    /// The tools that it may call.
+    pub tools: &'a [ToolInfo],
     /// The answer is to be JSON of this schema.
-    pub(crate) schema: Option<&'a Value>,
-    pub(crate) max_tokens: Option<u32>,
+    pub schema: Option<&'a Value>,
+    /// The longest answer, tokens.
+    pub max_tokens: Option<u32>,
 }
 
 /// A language model.
@@ -200,17 +205,20 @@ impl ChatModel {
     }
 
     /// What the catalogue says of the model, where it runs in a node.
-    pub(crate) fn known(&self) -> Option<&'static Known> {
+    #[must_use]
+    pub fn known(&self) -> Option<&'static Known> {
         pagi_model::known(&self.model).filter(|_| !matches!(self.backend, Backend::Server(_)))
     }
 
     /// Whether it is one of the small models that run in a node.
-    pub(crate) fn is_small(&self) -> bool {
+    #[must_use]
+    pub fn is_small(&self) -> bool {
         matches!(self.backend, Backend::InNode(_)) || self.known().is_some()
     }
 
     /// Whether it runs on other nodes.
-    pub(crate) fn is_borrowed(&self) -> bool {
+    #[must_use]
+    pub fn is_borrowed(&self) -> bool {
         matches!(self.backend, Backend::Peers(..))
     }
 
@@ -249,9 +257,12 @@ impl ChatModel {
     }
 
     /// As [`ChatModel::turn`], with more to say about the answer.
+    ///
+    /// # Errors
+    /// [`ModelError`].
     #[tracing::instrument(target = SPAN_TARGET, level = "trace", name = "chat", skip_all,
         fields(gen_ai.operation.name = "chat", gen_ai.request.model = self.model))]
-    pub(crate) async fn ask(
+    pub async fn ask(
         &self,
         question: Question<'_>,
         on_text: &mut (dyn FnMut(&str) + Send),
@@ -361,7 +372,7 @@ impl Question<'_> {
 
 /// Estimated tokens that a tool takes in a request. JSON has more of them than prose of its length; on real tools
 /// this is about a tenth above what SmolLM2's small vocabulary needs.
-pub(crate) fn offered_tokens(tool: &ToolInfo) -> usize {
+pub fn offered_tokens(tool: &ToolInfo) -> usize {
     let text = function(tool, &ToolNames::default()).to_string();
     let words = text
         .split(|c: char| !c.is_ascii_alphabetic())

@@ -2,7 +2,7 @@
 //! the goal was not reached. Neither is for reading, so the beginning is held back until it is clear.
 
 /// What a model writes before its answer where it did not reach the goal.
-pub(crate) const UNREACHED: &str = "[GOAL NOT REACHED]";
+pub const UNREACHED: &str = "[GOAL NOT REACHED]";
 
 const THINKING: &str = "<think>";
 pub(super) const THOUGHT: &str = "</think>";
