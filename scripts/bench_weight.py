@@ -3,7 +3,8 @@
 
     scripts/bench_weight.py --baseline OLD_PAGI [--rounds 15]
 
-Compares the program's size, the time until a node is ready, its memory once it leads itself, and the demo.
+Compares the program's size, the time until a node is ready, its memory once it leads itself and after a goal,
+and the demo.
 The two builds take turns, and each figure is a median. PAGI names the build under test.
 """
 
@@ -16,6 +17,7 @@ import time
 from swarm_nodes import MIB, Swarm, program
 
 DEMO_EVERY = 3
+GOAL = "How full is the disk?"
 
 
 def idle(pagi):
@@ -25,10 +27,14 @@ def idle(pagi):
         while not node.get("/mo").get("mo"):
             time.sleep(0.05)
         memory = node.memory()
+        node.post(f"/interact/{node.twin_id}", {"goal": GOAL})
+        used = node.memory()
         return {
             "start, ms": node.ready_s * 1000,
             "resident memory, MiB": memory["rss"] / MIB,
             "anonymous memory, MiB": memory["anonymous"] / MIB,
+            "resident after a goal": used["rss"] / MIB,
+            "anonymous after a goal": used["anonymous"] / MIB,
         }
 
 
