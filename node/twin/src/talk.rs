@@ -34,7 +34,7 @@ const EXCHANGES: usize = 2;
 const MAX_EXCHANGE_BYTES: usize = 800;
 /// At most so many notes are told with a goal.
 const NOTES: usize = 2;
-/// So much of a note, or of what a twin is, is told, bytes.
+/// A longer note, name or role is left out of the prompt, bytes.
 const MAX_NOTE_BYTES: usize = 300;
 
 fn unanswered(output: String) -> Outcome {
