@@ -266,13 +266,7 @@ impl Borrower {
         ask: Vec<u8>,
         timeout: Duration,
     ) -> Result<(Batch, usize), ModelFailure> {
-        let asked_at = Instant::now();
-        let mut reply = self.link.request(lender, ask.clone(), timeout).await;
-        // A relayed connection is closed, with its requests, soon after a direct one is made.
-        let left = timeout.saturating_sub(asked_at.elapsed());
-        if reply.is_err() && !left.is_zero() && self.link.is_connected(lender).await {
-            reply = self.link.request(lender, ask, left).await;
-        }
+        let reply = self.link.request(lender, ask, timeout).await;
         let reply = reply.map_err(ModelFailure::Unavailable)?;
         let batch = serde_json::from_slice(&reply).map_err(|error| {
             ModelFailure::Unavailable(format!("its reply cannot be read: {error}"))

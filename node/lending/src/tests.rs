@@ -106,8 +106,6 @@ enum Fault {
     Killed,
     /// The machine is off, and nothing says so.
     Silent,
-    /// One of its connections is closed, and another stays.
-    Rerouted,
 }
 
 /// Node 0 and the lenders 1, 2, … that it can reach.
@@ -125,10 +123,6 @@ impl Link for Net {
             match fault {
                 Some(Fault::Killed) => Err("closed".to_owned()),
                 Some(Fault::Silent) => std::future::pending().await,
-                Some(Fault::Rerouted) => {
-                    self.faults.lock().unwrap().remove(node);
-                    Err("closed".to_owned())
-                }
                 None => Ok(()),
             }
         };
@@ -392,22 +386,4 @@ async fn a_request_reaches_only_the_chosen_model_and_makes_it_fetch_nothing() {
     }
     assert!(net.lenders[&did(1)].1.requests.lock().unwrap().is_empty());
     assert!(is_answered(&borrower, picture("data:image/png;base64,AA==")).await);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_lender_is_not_left_for_a_request_that_was_lost_with_one_of_its_connections() {
-    for word in 0..8 {
-        let (net, borrower) = Net::of([Model::default(), Model::default()]);
-        let reroute = |words| {
-            if words == word {
-                net.fail(1, Fault::Rerouted);
-            }
-        };
-        reroute(0);
-        let read = read(&borrower, reroute).await;
-        assert!(
-            read.text == ANSWER && net.lenders[&did(2)].1.requests.lock().unwrap().is_empty(),
-            "{word}: {read:?}"
-        );
-    }
 }

@@ -19,6 +19,7 @@ use crate::codec::Asked;
 use crate::config::{PeerAddr, split_peer};
 use crate::dialer::Dial;
 use crate::error::SwarmError;
+use crate::events::Requested;
 use crate::handle::Published;
 use crate::inbound::Feedback;
 use crate::names::{is_named, resolve};
@@ -145,11 +146,7 @@ impl NodeBehaviour {
             Command::Stored { cid } => self.net.blocks.stored(&cid),
             Command::Request { peer, data, answer } => {
                 self.counters.requests_out.add(1);
-                let id = self.net.requests.send_request(&peer, Asked::Whole(data));
-                self.requested.insert(id, answer);
-                if let Some(peer) = self.peers.get_mut(&peer) {
-                    peer.asked = Some(Instant::now());
-                }
+                self.request(peer, Requested::new(data, answer));
             }
             Command::Dial { target, answer } => {
                 // With several addresses the port would be found taken only after the last has failed.

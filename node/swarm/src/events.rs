@@ -2,6 +2,8 @@
 
 mod messages;
 
+pub(crate) use messages::Requested;
+
 use std::{collections::HashSet, net::IpAddr, time::Instant};
 
 use libp2p::{

@@ -165,7 +165,8 @@ impl Swarm {
     }
 
     /// Sends a request to a peer and waits for its reply, dialling the peer if need be.
-    /// `timeout` is cut to two minutes.
+    /// `timeout` is cut to two minutes. The request may arrive twice: it is sent again if its connection is
+    /// replaced by another, as a relayed one is by a direct one.
     ///
     /// # Errors
     /// [`SwarmError::Timeout`], [`SwarmError::TooLarge`] of the request or of the reply,

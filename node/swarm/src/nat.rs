@@ -15,7 +15,8 @@ use crate::reach::{
 };
 use crate::relays::Relays;
 
-/// How long a relayed connection is kept beside a direct one: what is under way may end.
+/// How long a relayed connection is kept once there is a direct one. Requests that it still carries then are
+/// sent again.
 const RELAYED_AFTER_DIRECT: Duration = Duration::from_secs(5);
 
 /// Direct connections kept with one peer, and how long further ones may stay: tests whether a node

@@ -139,6 +139,15 @@ impl Peer {
             .collect()
     }
 
+    /// Whether another connection takes the place of this one: it is closed already, or it leads through a
+    /// relay while there is a direct one.
+    pub(crate) fn has_replaced(&self, connection: ConnectionId) -> bool {
+        match self.connections.get(&connection) {
+            Some(link) => link.relayed && self.direct().is_some(),
+            None => self.alive().next().is_some(),
+        }
+    }
+
     /// Whether this node dialled all there is.
     pub(crate) fn is_dialled(&self) -> bool {
         self.connections.values().all(|link| link.dialled)

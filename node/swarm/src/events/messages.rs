@@ -2,16 +2,36 @@
 
 use std::time::Instant;
 
-use libp2p::{PeerId, gossipsub, request_response};
+use libp2p::{PeerId, gossipsub, request_response, swarm::ConnectionId};
 
 use super::{Exchange, SLOW, TOO_LONG};
 use crate::{
-    behaviour::NodeBehaviour,
+    behaviour::{Answer, NodeBehaviour},
     codec::{Asked, TooLong},
     error::SwarmError,
     inbound::{GossipMessage, InboundRequest, PeerEvent, Reply, Verdict},
     pace::Id,
 };
+
+/// How often a request is sent again because its connection was replaced.
+const RESENDS: u8 = 3;
+
+/// A request of this node that waits for its reply.
+pub(crate) struct Requested {
+    data: Vec<u8>,
+    answer: Answer<Vec<u8>>,
+    resends_left: u8,
+}
+
+impl Requested {
+    pub(crate) fn new(data: Vec<u8>, answer: Answer<Vec<u8>>) -> Self {
+        Self {
+            data,
+            answer,
+            resends_left: RESENDS,
+        }
+    }
+}
 
 impl NodeBehaviour {
     pub(super) fn on_gossip(&mut self, event: gossipsub::Event) {
@@ -212,19 +232,19 @@ impl NodeBehaviour {
                     request_id,
                     response,
                 } => {
-                    if let Some(answer) = self.requested.remove(&request_id) {
-                        let _ = answer.send(Ok(response));
+                    if let Some(requested) = self.requested.remove(&request_id) {
+                        let _ = requested.answer.send(Ok(response));
                     }
                 }
             },
             request_response::Event::OutboundFailure {
                 peer,
+                connection_id,
                 request_id,
                 error,
-                ..
             } => {
-                if let Some(answer) = self.requested.remove(&request_id) {
-                    let _ = answer.send(Err(request_error(peer, error)));
+                if let Some(requested) = self.requested.remove(&request_id) {
+                    self.request_failed(peer, connection_id, requested, request_error(peer, error));
                 }
             }
             request_response::Event::ResponseSent { request_id, .. } => {
@@ -246,6 +266,37 @@ impl NodeBehaviour {
                     self.bad_request(peer, SLOW, "a reply is not read");
                 }
             }
+        }
+    }
+
+    /// Sends a request, dialling the peer if need be.
+    pub(crate) fn request(&mut self, peer: PeerId, requested: Requested) {
+        let asked = Asked::Whole(requested.data.clone());
+        let id = self.net.requests.send_request(&peer, asked);
+        self.requested.insert(id, requested);
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.asked = Some(Instant::now());
+        }
+    }
+
+    /// libp2p spreads requests over all connections with a peer, also over one that either side is about to
+    /// close for a better one. What was lost that way is sent again.
+    fn request_failed(
+        &mut self,
+        id: PeerId,
+        connection: ConnectionId,
+        mut requested: Requested,
+        error: SwarmError,
+    ) {
+        let peer = self.peers.get(&id);
+        let lost = matches!(error, SwarmError::NoReply { .. })
+            && peer.is_some_and(|peer| peer.has_replaced(connection));
+        if lost && requested.resends_left > 0 && !requested.answer.is_closed() {
+            tracing::debug!(peer = %id, "a request's connection was replaced: sending it again");
+            requested.resends_left -= 1;
+            self.request(id, requested);
+        } else {
+            let _ = requested.answer.send(Err(error));
         }
     }
 

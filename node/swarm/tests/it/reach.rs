@@ -177,6 +177,36 @@ async fn a_direct_way_replaces_the_relay() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_under_way_outlive_the_change_to_a_direct_way() {
+    let relay = node_opt(218, |_| (), relay_server(RelayLimits::default())).await;
+    let addr = relay.addr().await;
+    let mut hidden = hidden(219, &relay).await;
+    reserved(&hidden).await;
+    let open = node_opt(220, |config| config.bootstrap = vec![addr], relay_client()).await;
+    acquainted(&open, &relay).await;
+    open.swarm.dial(&hidden.addr().await).await.unwrap();
+
+    // Requests take the connections in turn, so some of these go through the relay.
+    let to = hidden.id();
+    let asked = (0..4).map(|number| open.swarm.request(&to, vec![number], DEADLINE));
+    let answer_late = async {
+        until("the relay is left", || async {
+            hidden.swarm.stats().relayed == 0 && hidden.swarm.stats().requests_in > 0
+        })
+        .await;
+        while let Some(request) = hidden.inbound.requests.recv().await {
+            request.reply.send(request.data);
+        }
+    };
+    tokio::select! {
+        replies = futures::future::try_join_all(asked) => {
+            assert_eq!(replies.unwrap(), [[0], [1], [2], [3]]);
+        }
+        () = answer_late => panic!("the node has stopped"),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reachable_node_learns_so_and_needs_no_relay() {
     let mut options = relay_server(RelayLimits::default());
     options.reach.autonat = true;
