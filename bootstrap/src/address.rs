@@ -54,7 +54,7 @@ pub enum AddressError {
     /// The port is no number of 1 to 65535.
     #[error("`{0}` is not a port: use a number from 1 to 65535")]
     BadPort(String),
-    /// udp alone says nothing of the protocol on it.
+    /// The protocol after the UDP port is missing.
     #[error("add /quic-v1 after /udp/PORT")]
     MissingQuic,
     /// The peer id is missing, so anyone could answer.
@@ -63,7 +63,7 @@ pub enum AddressError {
     /// The old name of `p2p`.
     #[error("write /p2p/ instead of /ipfs/")]
     LegacyName,
-    /// The peer id does not hold.
+    /// The peer id is invalid.
     #[error("`{text}` is not a peer id: {source}")]
     BadPeerId {
         /// The offending text, cut to 64 characters.
@@ -179,7 +179,7 @@ impl From<BootstrapAddress> for String {
     }
 }
 
-/// The kinds of host that ask for different things after them.
+/// The kinds of host, which differ in what must follow them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Host {
     Direct,

@@ -1,9 +1,9 @@
 //! The gatekeeper: whether a peer is let into the swarm, decided without a socket, clock or disk.
 //!
-//! A [`Gatekeeper`] takes [`GateInput`]s with the time and answers with ordered [`GateOutput`]s.
-//! Every node of a swarm runs one and admits on its own judgement. Where an invitation may be used
-//! a limited number of times, nodes tell each other of its uses by [`Admittance`]: of too many, the
-//! earliest count, and every node that has heard the same arrives at the same members.
+//! A [`Gatekeeper`] takes [`GateInput`]s with the time and answers with ordered [`GateOutput`]s. Every node of a
+//! swarm runs one and decides for itself. If an invitation has a limited number of uses, nodes report each use to
+//! each other as an [`Admittance`]. If there are too many uses, the earliest count, so all nodes that received
+//! the same admittances agree on the members.
 
 mod io;
 
@@ -25,17 +25,17 @@ pub use io::{Admittance, Basis, GateInput, GateOutput, GateRecord, MAX_PRESENTED
 pub const MAX_REVOCATIONS: usize = 10_000;
 /// Most invitations whose uses are tracked at a time.
 const MAX_TRACKED: usize = 10_000;
-/// How often a member may correct what it said of one use of an invitation, and by how many it may
-/// say more uses than there are. An honest one does neither.
+/// Maximum number of times a member may report the same use of an invitation, and the number of uses it may
+/// report beyond the invitation's limit. An honest member neither corrects itself nor exceeds the limit.
 const MAX_CORRECTIONS: usize = 4;
 
 #[derive(Clone, Debug)]
 struct Uses {
     not_after_ms: u64,
     max_uses: Option<u32>,
-    /// Who came by it, and when.
+    /// Who used the invitation, and when.
     by: BTreeMap<Did, u64>,
-    /// Which members said of whom that they came by it, and how often.
+    /// How often each member reported each peer's use of the invitation.
     said: BTreeMap<Did, BTreeMap<Did, usize>>,
 }
 
@@ -46,7 +46,7 @@ impl Uses {
         })
     }
 
-    /// Whether `author` may have something counted that it says of `peer`.
+    /// Whether another report by `author` about `peer` may count.
     fn listens(&self, author: &Did, peer: &Did) -> bool {
         let Some(said) = self.said.get(author) else {
             return true;
@@ -61,22 +61,21 @@ impl Uses {
 /// Decides who is in, by what this node knows.
 ///
 /// # Known limits
-/// - Until nodes have heard of each other's admittances, a single-use invitation without an invitee
-///   can be used once in each part of a divided swarm. Naming the invitee rules that out.
-/// - A member who admits dates the admittance, at the earliest to when it came in itself. A dishonest
-///   one that holds the same join string for several as those who came after it can so displace them.
-///   Who has not held a string can let nobody in by it, and displace nobody.
-/// - What a member says is counted a few times for each use of an invitation. One that says different
-///   things to different nodes more often than that can keep them apart over who of those with its
-///   own join string is in.
-/// - An invitation for whoever holds it that names no key, as earlier releases made them, can be used
-///   by every member that heard of one of its uses.
-/// - A node that has not heard of an admittance refuses the member once its invitation has expired;
-///   the issuer can issue a longer, named invitation.
+/// - Until nodes have received each other's admittances, a single-use invitation without an invitee can be used
+///   once in each partition of a swarm. Naming the invitee rules that out.
+/// - The admitting member sets the time of an admittance, and can backdate it as far as its own admission. A
+///   dishonest member can thus displace later users of a multi-use join string that it also holds. A member that
+///   never held a string can neither admit nor displace anybody with it.
+/// - Only a few reports of a member count for each use of an invitation. A member that sends more conflicting
+///   reports than that to different nodes can make them disagree on which users of its own join string are in.
+/// - An invitation with neither an invitee nor a key, as earlier releases made them, can be used by every member
+///   that received a report of its use.
+/// - A node that has not received an admittance refuses the member once its invitation has expired. The issuer
+///   can issue a longer, named invitation.
 #[derive(Clone, Debug)]
 pub struct Gatekeeper {
     block: SwarmBlock,
-    /// Members but founders, each with the invitations that let it in, at least one, and when.
+    /// Members other than founders, each with the invitations that admitted it (at least one), and when.
     members: BTreeMap<Did, BTreeMap<Cid, u64>>,
     uses: BTreeMap<Cid, Uses>,
     revoked: BTreeSet<RevocationTarget>,
@@ -150,7 +149,7 @@ impl Gatekeeper {
             .chain(self.members.keys())
     }
 
-    /// What founders took back.
+    /// What founders revoked.
     pub fn revoked(&self) -> impl Iterator<Item = &RevocationTarget> {
         self.revoked.iter()
     }
@@ -179,7 +178,7 @@ impl Gatekeeper {
                 let since = ways.entry(*invitation).or_insert(*at_ms);
                 *since = (*since).min(*at_ms);
                 let since = *since;
-                // Half of the room is for those whose uses are numbered.
+                // Half of the capacity is reserved for invitations with limited uses.
                 if max_uses.is_none()
                     && self.uses.len() >= MAX_TRACKED / 2
                     && !self.uses.contains_key(invitation)
@@ -266,8 +265,8 @@ impl Gatekeeper {
         Err(first.unwrap_or(Refusal::NotInvited))
     }
 
-    /// Whether the invitation may still be used: by one who comes now, or by one who is said to have
-    /// come `at_ms`, and then comes before those who came later.
+    /// Checks that the invitation may still be used: now, or at the reported time `at_ms`. A reported use takes
+    /// precedence over later uses.
     fn usable(
         &mut self,
         invitation: &Signed<Invitation>,
@@ -310,7 +309,7 @@ impl Gatekeeper {
         let by_id = self
             .revoked
             .contains(&RevocationTarget::Invitation(found.id));
-        // A founder cannot be put out, so a founder's invitations fall one by one.
+        // A founder cannot be expelled, so a founder's invitations must be revoked one by one.
         let issuer = by_delegation.is_some() && self.is_revoked(&invitation.author);
         if by_id || issuer || by_delegation == Some(true) {
             return Err(Refusal::Revoked);
@@ -366,7 +365,7 @@ impl Gatekeeper {
         if body.at_ms > now_ms.saturating_add(MAX_CLOCK_SKEW_MS) || body.at_ms < earliest {
             return Err(Refusal::NotYetValid(body.at_ms));
         }
-        // Nobody lets anybody in before it is in itself.
+        // A member cannot admit anybody before its own admission.
         if body.at_ms < self.since(admittance.author()) {
             return Err(Refusal::NoStanding(admittance.author().clone()));
         }
@@ -386,14 +385,14 @@ impl Gatekeeper {
         Ok(())
     }
 
-    /// From when on a member's word counts, in milliseconds since the Unix epoch.
+    /// The earliest time that a member's admittances may have, in milliseconds since the Unix epoch.
     fn since(&self, author: &Did) -> u64 {
         let came = self.members.get(author).and_then(|by| by.values().min());
         came.map_or(0, |at| at.saturating_sub(MAX_CLOCK_SKEW_MS))
     }
 
-    /// Whether a member's use of an invitation was not known, or was in truth earlier: all nodes
-    /// must count the same uses at the same times. `false` where it says what is known.
+    /// Whether the admittance reports an unknown use of an invitation, or an earlier time for a known use. All
+    /// nodes must count the same uses at the same times. `false` if it repeats what is known.
     fn is_news(&self, admittance: &Verified<Admittance>) -> Result<bool, Refusal> {
         let body = admittance.body();
         let id = invitation_id(&body.invitation).map_err(|_| Refusal::Form)?;
@@ -414,7 +413,7 @@ impl Gatekeeper {
         Ok(true)
     }
 
-    /// Puts out the latest users of an invitation that was used too often.
+    /// Expels the latest users of an invitation that was used too often.
     fn displace(&mut self, id: Cid, out: &mut Vec<GateOutput>) {
         let Some(uses) = self.uses.get(&id) else {
             return;
@@ -480,8 +479,8 @@ impl Gatekeeper {
         Ok(())
     }
 
-    /// Uses of an invitation count for as long as anyone could still come with it, or be heard to
-    /// have come with it.
+    /// Forgets the uses of expired invitations when the table is full. Uses are needed as long as anyone could
+    /// still use the invitation or report a use.
     fn forget_expired(&mut self, now_ms: u64) {
         if self.uses.len() >= MAX_TRACKED {
             self.uses.retain(|_, uses| {

@@ -16,14 +16,14 @@ use serde_bytes::ByteArray;
 pub const MAX_FOUNDERS: usize = 16;
 /// Largest genesis block, in bytes.
 pub const MAX_GENESIS_BYTES: usize = 4 * 1024;
-/// The form of genesis this code reads and writes.
+/// The genesis format version that this code reads and writes.
 const VERSION: u8 = 1;
 /// Characters of the swarm's id in its network name.
 const ID_CHARS: usize = 16;
 /// Characters of the swarm's name in its network name.
 const NAME_CHARS: usize = 32 - ID_CHARS - 1;
 
-/// Why a genesis does not hold.
+/// Why a genesis is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum GenesisError {
     /// The name is not a swarm name.
@@ -41,10 +41,10 @@ pub enum GenesisError {
     /// The block is larger than any genesis.
     #[error("a genesis block has at most {MAX_GENESIS_BYTES} bytes, not {0}")]
     TooLarge(usize),
-    /// A form of a later release.
+    /// The format version is from a later release.
     #[error("genesis version {0} is not known here: a newer `pagi` may read it")]
     Version(u8),
-    /// The bytes are not the one canonical form of what they say.
+    /// The bytes are not the canonical encoding of their content.
     #[error("the block is not in canonical form")]
     NotCanonical,
     /// The bytes are not a genesis, or not the one that was asked for.
@@ -58,7 +58,7 @@ pub enum GenesisError {
 pub enum Admission {
     /// Anyone who is not revoked.
     Open,
-    /// Founders, and whoever shows an invitation.
+    /// Founders, and anyone with an invitation.
     Invited,
 }
 
@@ -85,7 +85,7 @@ impl Default for SwarmLimits {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SwarmGenesis {
-    /// The form of this block; 1.
+    /// The format version of this block; 1.
     pub version: u8,
     /// The swarm's name: see [`is_swarm_name`].
     pub name: String,
@@ -99,7 +99,7 @@ pub struct SwarmGenesis {
     pub playbook: Cid,
     /// Milliseconds since the Unix epoch.
     pub created_ms: u64,
-    /// Keeps two swarms of one name apart. Random, from whoever makes the swarm.
+    /// Keeps two swarms of one name apart. Chosen at random by the swarm's creator.
     pub nonce: ByteArray<16>,
 }
 
@@ -107,7 +107,7 @@ impl SwarmGenesis {
     /// A genesis with founders in the order the block needs. A founder named twice counts once.
     ///
     /// # Errors
-    /// [`GenesisError`] where a part does not hold.
+    /// [`GenesisError`] if a field is invalid.
     pub fn new(
         name: &str,
         mut founders: Vec<Did>,
@@ -162,7 +162,7 @@ impl SwarmGenesis {
     /// The block of this genesis.
     ///
     /// # Errors
-    /// [`GenesisError`] where a part does not hold or the block would be too large.
+    /// [`GenesisError`] if a field is invalid or the block would be too large.
     pub fn seal(self) -> Result<SwarmBlock, GenesisError> {
         self.check()?;
         let bytes = to_dag_cbor(&self)?;

@@ -1,8 +1,8 @@
 //! How a node comes into a swarm: whom it dials first, what the swarm is, and who may join.
 //!
-//! No address is built in: a list comes from the owner's arguments, from a file or from an
-//! invitation, and any node can stand in one. Everything here is pure: it checks text and bytes, and
-//! decides with the time as an argument, before anything is dialled.
+//! No address is built in: a list comes from the owner's arguments, from a file or from an invitation, and any
+//! node can be listed. Everything here is pure: it checks text and bytes, and decides with the time as an
+//! argument, before anything is dialled.
 //!
 //! - [`BootstrapList`]: addresses in the form of libp2p's
 //!   [multiaddr](https://github.com/multiformats/multiaddr), narrowed to the transports a node
@@ -11,7 +11,7 @@
 //! - [`Invitation`] and [`Delegation`]: who may let whom in, signed.
 //! - [`JoinTicket`]: all a newcomer needs, in one `pagi://join/…` string.
 //! - [`Gatekeeper`]: admits or refuses each peer, and says what must be stored.
-//! - [`wire`]: what the gates of two nodes say to each other.
+//! - [`wire`]: the messages between the gates of two nodes.
 //!
 //! ```
 //! use pagi_bootstrap::BootstrapList;

@@ -13,7 +13,7 @@ pub const MAX_ADDRESSES: usize = 1000;
 /// Why a list was not accepted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BootstrapError {
-    /// An address in a file does not hold.
+    /// An address in a file is invalid.
     #[error("line {line}: {source}")]
     Line {
         /// The line, from 1.
@@ -21,7 +21,7 @@ pub enum BootstrapError {
         /// The reason, for a person.
         source: AddressError,
     },
-    /// An argument does not hold.
+    /// An argument is invalid.
     #[error("bootstrap address {position} (`{text}`): {source}")]
     Argument {
         /// Which of the arguments, from 1.
@@ -82,7 +82,7 @@ impl BootstrapList {
     /// Reads addresses given one by one, as repeated command-line options are.
     ///
     /// # Errors
-    /// [`BootstrapError::Argument`] for the first one that does not hold.
+    /// [`BootstrapError::Argument`] for the first invalid one.
     pub fn from_args<I>(args: I) -> Result<Self, BootstrapError>
     where
         I: IntoIterator,

@@ -1,8 +1,8 @@
 //! The join ticket: all that a newcomer needs, in one string to copy.
 //!
 //! `pagi://join/` and then base64url without padding of: one version byte, the ticket as strict
-//! DAG-CBOR, and the first eight bytes of SHA-256 over both. The checksum finds typing and copying
-//! mistakes; what the ticket says rests on the CID of the swarm and on signatures.
+//! DAG-CBOR, and the first eight bytes of SHA-256 over both. The checksum detects typing and copying mistakes;
+//! authenticity comes from the swarm's CID and from signatures.
 
 use std::{fmt, str::FromStr};
 
@@ -48,10 +48,10 @@ pub enum TicketError {
     /// Cut off, or altered.
     #[error("the invitation's checksum does not hold: part of it is missing or altered")]
     Checksum,
-    /// A form of a later release.
+    /// The format version is from a later release.
     #[error("invitation version {0} is not known here: a newer `pagi` may read it")]
     Version(u8),
-    /// Not the one canonical form of what it says.
+    /// The bytes are not the canonical encoding of their content.
     #[error("the invitation is not in canonical form")]
     NotCanonical,
     /// Its bytes are not those of a ticket.
@@ -60,7 +60,7 @@ pub enum TicketError {
     /// Too many addresses.
     #[error("an invitation holds at most {MAX_TICKET_ADDRESSES} addresses, not {0}")]
     TooManyAddresses(usize),
-    /// An address does not hold.
+    /// An address is invalid.
     #[error("address {position}: {source}")]
     Address {
         /// Which one, from 1.
@@ -68,7 +68,7 @@ pub enum TicketError {
         /// The reason, for a person.
         source: AddressError,
     },
-    /// The swarm's genesis does not hold.
+    /// The swarm's genesis is invalid.
     #[error(transparent)]
     Genesis(#[from] GenesisError),
     /// The secret is not that of the invitation.
@@ -140,7 +140,7 @@ pub struct JoinTicket {
     pub psk: Option<SwarmKey>,
     /// The newcomer's invitation, where the swarm asks for one.
     pub invitation: Option<Signed<Invitation>>,
-    /// What shows that the newcomer holds the invitation, where that has a key.
+    /// Proves that the newcomer holds the invitation, if the invitation has a key.
     pub secret: Option<SwarmKey>,
 }
 
@@ -175,8 +175,8 @@ enum WireSwarm {
 }
 
 impl JoinTicket {
-    /// Reads a ticket, with space around it or not. Its invitation belongs to its swarm; whether it
-    /// holds for somebody, [`check`](Self::check) says.
+    /// Parses a ticket, ignoring surrounding whitespace. Checks that the invitation belongs to the ticket's
+    /// swarm; [`check`](Self::check) tells whether it is valid for a given node.
     ///
     /// # Errors
     /// [`TicketError`].

@@ -47,7 +47,7 @@ pub enum ClientError {
     /// It answered what is no A2A.
     #[error("its answer is not A2A 1.0: {0}")]
     Malformed(String),
-    /// Its card has no interface that is spoken here.
+    /// The agent's card lists no protocol version and transport that this client supports.
     #[error("it offers no A2A 1.0 over JSON-RPC or HTTP+JSON; ask its owner to update it")]
     NoInterface,
     /// Its card is not what the named key signed.

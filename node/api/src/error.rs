@@ -439,7 +439,7 @@ pub struct Problem {
     /// What the user of the command line does about it.
     #[serde(default)]
     pub next: String,
-    /// Schema violations, where there are any.
+    /// Schema violations, for programs; `detail` says the same in words.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub violations: Vec<Violation>,
 }

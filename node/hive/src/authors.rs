@@ -1,14 +1,13 @@
-//! Whose twins sign artifacts. Sans-IO.
+//! Tracks which node each artifact author (a twin) belongs to. Sans-IO.
 //!
-//! Keys cost nothing, so "one author, one voice" says little by itself: a member could sign with a new
-//! key each time. A voice is therefore counted for a *node*, which is a member or is not: an artifact
-//! is merged when a node announced its author, and counts a case, bullet or tool only where no other
-//! twin of that node did.
+//! Keys cost nothing, so "one author, one vote" is weak by itself: a member could sign with a new key each
+//! time. Votes are therefore counted per *node*, since membership is per node. An artifact is merged only if
+//! a node announced its author. It may count a case, bullet or tool only if no other twin of that node did.
 //!
-//! Which node a twin is of is what nodes say, and nobody proves. A false claim costs only whoever makes
-//! it: it shares its voice with one more, and a twin is heard as long as one of its nodes has a voice.
+//! Nodes claim their twins without proof. A false claim hurts only the claiming node: it shares its vote with
+//! one more twin, and a twin can vote as long as one of its nodes has a vote left.
 //!
-//! Who was counted is kept for good, or a node could announce another twin and count again.
+//! Counted twins are stored permanently, up to `MAX_COUNTED`. Otherwise a node could announce another twin and vote again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,19 +18,19 @@ use serde_json::Value;
 
 use crate::gates::Refused;
 
-/// Twins remembered that were never counted.
+/// Maximum number of remembered twins that were never counted.
 const MAX_HEARD: usize = 20_000;
-/// Twins remembered that were counted.
+/// Maximum number of remembered twins that were counted.
 const MAX_COUNTED: usize = 4096;
-/// Nodes remembered for one twin.
+/// Maximum number of nodes remembered per twin.
 const MAX_NODES: usize = 4;
 
-/// Which nodes announced which twin. A node is a twin of its own.
+/// Which nodes announced which twin. Each node is also listed as its own twin.
 #[derive(Clone, Debug)]
 pub struct Authors {
     twins: BTreeMap<Did, Twin>,
     counted: usize,
-    /// How many others there is room for.
+    /// Capacity for twins that were never counted.
     room: usize,
 }
 
@@ -44,7 +43,7 @@ struct Twin {
 }
 
 impl Authors {
-    /// Takes up what [`kept`](Self::kept) gave.
+    /// Restores the state from the output of [`kept`](Self::kept).
     #[must_use]
     pub fn restore(kept: Value) -> Self {
         let mut twins: BTreeMap<Did, Twin> = serde_json::from_value(kept).unwrap_or_default();
@@ -79,7 +78,7 @@ impl Authors {
         }
     }
 
-    /// What `author` counts is merged. Returns whether that is to be stored.
+    /// Records that counts by `author` were merged. Returns whether the state changed and must be stored.
     pub fn counts(&mut self, author: &Did) -> bool {
         let room = self.counted < MAX_COUNTED;
         let twin = self.twins.get_mut(author).filter(|twin| !twin.counted);
@@ -112,8 +111,8 @@ impl Authors {
         twin.is_some_and(|twin| twin.nodes.contains(node))
     }
 
-    /// Whether one of the nodes that announced `author` has fewer than `most` of what waits, whose authors
-    /// are given.
+    /// Whether one of the nodes that announced `author` has fewer than `most` queued artifacts. `waiting`
+    /// yields the author of each queued artifact.
     pub fn has_place<'a>(
         &self,
         author: &Did,
@@ -126,7 +125,7 @@ impl Authors {
         })
     }
 
-    /// Whether the author of an artifact, a twin [known](Self::knows) here, has a voice on all it counts.
+    /// Checks that the artifact's author, a [known](Self::knows) twin, may vote on everything it counts.
     ///
     /// # Errors
     /// [`Refused`] where another twin of its node was counted already.

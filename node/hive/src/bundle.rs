@@ -1,19 +1,18 @@
-//! Fetching revisions with everything that makes them believable, and checking the whole.
+//! Fetches revisions with the blocks needed to verify them, and verifies the whole.
 //!
-//! Of every revision a node fetches the election certificate, each merged artifact and the report of
-//! the evaluation, and checks that the certificate elects the revision's author in the revision's
-//! term, that the term is not beyond the office and not below its parents', that lessons have a report,
-//! and that each artifact is signed by its author, is well formed, leaves ethics alone and carries the
-//! very delta that was merged. Whether the certificate itself is worth anything is judged by
-//! [`head_trust`](crate::belief).
+//! For each revision a node fetches the election certificate, each merged artifact and the evaluation report.
+//! It checks that the certificate elects the revision's author in the revision's term, that the term is
+//! neither above the current MO's nor below its parents', and that lessons have a report. Each artifact must
+//! be signed by its author, be well formed, leave ethics unchanged and carry exactly the merged delta.
+//! Whether the certificate itself is trusted is decided by [`head_trust`](crate::head_trust).
 //!
-//! What an artifact *says* is no condition: the gates that read its words know other words in every
-//! build, and a history that one build took in must be one for the next. An artifact that they refuse is
-//! taken in with its revision and [ignored](pagi_playbook::Dag::ignore): nobody is blamed for it, and no
-//! twin ever reads it.
+//! An artifact's *text* does not affect validity: the text gates' word lists differ between builds, and a
+//! history that one build accepted must stay valid for the next. An artifact that these gates refuse is
+//! adopted with its revision but [ignored](pagi_playbook::Dag::ignore): no peer is blamed for it, and no twin
+//! ever reads it.
 //!
-//! A long history is fetched in stages: first its links alone, from the head down, then the oldest
-//! revisions with all they rest on; the next stage goes on where this one ended.
+//! A long history is fetched in stages: first only its links, from the head down, then the oldest revisions
+//! with all blocks they reference. Each stage continues where the last one ended.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
@@ -34,22 +33,22 @@ use crate::{
     ports::{Content, FetchError, NetworkError},
 };
 
-/// Revisions of one stage.
+/// Maximum number of revisions per stage.
 pub const STAGE_REVISIONS: usize = 2_000;
-/// Bytes of one stage: revisions, certificates, artifacts and reports.
+/// Maximum bytes per stage: revisions, certificates, artifacts and reports.
 pub const STAGE_BYTES: usize = 64 * 1024 * 1024;
-/// Bytes read to find the links of a history.
+/// Maximum bytes read while walking the links of a history.
 const WALK_BYTES: usize = 1024 * 1024 * 1024;
-/// Unknown revisions whose links are followed.
+/// Maximum number of unknown revisions whose links are followed.
 const WALK_REVISIONS: usize = 1_000_000;
-/// Bytes of revisions kept from the walk for the stage.
+/// Maximum bytes of revisions cached during the walk for use in the stage.
 const KEPT_BYTES: usize = 16 * 1024 * 1024;
-/// Artifacts merged by one revision at the most.
+/// Maximum number of artifacts merged by one revision.
 pub const MAX_MERGED: usize = 256;
-/// Why an announced revision was not taken in.
+/// Why an announced revision was not adopted.
 #[derive(Debug, thiserror::Error)]
 pub enum BundleError {
-    /// A block is not to be had.
+    /// A block could not be fetched.
     #[error("{cid} cannot be fetched: {cause}")]
     Missing {
         /// The block.
@@ -57,7 +56,7 @@ pub enum BundleError {
         /// The cause.
         cause: NetworkError,
     },
-    /// A revision is there, but something it rests on is not to be had.
+    /// A revision was fetched, but a block it references could not be.
     #[error("{part} {cid} not found: {cause} (it belongs to {of})")]
     Incomplete {
         /// What it is: `parent`, `certificate`, `report` or `artifact`.
@@ -69,36 +68,36 @@ pub enum BundleError {
         /// The cause.
         cause: NetworkError,
     },
-    /// A block is not what it should be.
+    /// A block is invalid.
     #[error("{cid} is not sound: the {gate} gate: {cause}")]
     Unsound {
         /// The block.
         cid: Cid,
-        /// The gate that finds it so.
+        /// The gate that refused it.
         gate: Gate,
         /// The reason, for a person.
         cause: String,
     },
-    /// It took too long; it is tried again, and what arrived is not fetched anew.
+    /// The fetch timed out. It is retried, and blocks that already arrived are not fetched again.
     #[error("the unknown revisions did not arrive in time")]
     Slow,
-    /// The history is longer or larger than this node follows.
+    /// The history exceeds this node's length or size limit.
     #[error("more unknown history than this node follows")]
     TooLong,
-    /// Nothing is wrong with it, but it may not be taken in now.
+    /// The revision is valid, but may not be adopted yet.
     #[error("not believed now: {0}")]
     NotYet(String),
 }
 
 impl BundleError {
-    /// Whether whoever announced it is at fault, rather than the network.
+    /// Whether the announcing peer is at fault, rather than the network.
     #[must_use]
     pub fn is_misbehaviour(&self) -> bool {
         matches!(self, Self::Unsound { .. } | Self::TooLong)
     }
 }
 
-/// A revision that was checked, with what it rests on.
+/// A verified revision with the blocks it references.
 #[derive(Clone, Debug)]
 pub struct Checked {
     /// Its CID.
@@ -109,19 +108,19 @@ pub struct Checked {
     pub bytes: Vec<u8>,
     /// The artifacts it merged, with their blocks.
     pub artifacts: Vec<(Cid, Verified<Artifact>, Vec<u8>)>,
-    /// Other blocks it rests on: the certificate, the evaluation's report.
+    /// Other referenced blocks: the certificate and the evaluation report.
     pub others: Vec<Vec<u8>>,
-    /// Artifacts that this node's own gates refuse: of its own ones the [unreadable](gates::readable), and of
-    /// earlier revisions what it takes back.
+    /// Artifacts that this node's gates refuse: the [unreadable](gates::readable) ones of this revision, and
+    /// those of earlier revisions that this revision reverts.
     pub refused: Vec<(Cid, Refused)>,
 }
 
 /// Some of the unknown history of a head.
 #[derive(Clone, Debug)]
 pub struct Bundle {
-    /// Checked revisions, parents before children; what they follow is known already.
+    /// Checked revisions, parents before children. All their other ancestors are already known.
     pub revisions: Vec<Checked>,
-    /// There is more between these and the head.
+    /// Whether more revisions remain between these and the head.
     pub more: bool,
 }
 
@@ -131,9 +130,9 @@ pub struct Quest<'a> {
     pub content: &'a dyn Content,
     /// Peer ids to ask first.
     pub providers: &'a [String],
-    /// The term of each revision held already, and of the genesis (0).
+    /// The term of each revision already stored, and of the genesis (0).
     pub known: &'a BTreeMap<Cid, u64>,
-    /// What the gates compare with; it is asked nothing that depends on the order of revisions.
+    /// The state that the gates check against. No check depends on the order of revisions.
     pub state: &'a State,
     /// The red lines of the swarm: what crosses them is ignored.
     pub ethics: &'a EthicsGate,
@@ -141,14 +140,14 @@ pub struct Quest<'a> {
     pub ceiling: u64,
 }
 
-/// What the walk notes of a revision.
+/// What the walk records about a revision.
 struct Link {
     lamport: u64,
     term: u64,
 }
 
 impl Quest<'_> {
-    /// The certificate of a head; both are checked as far as they go without its ancestors.
+    /// Fetches the certificate of a head, and checks both as far as possible without the head's ancestors.
     ///
     /// # Errors
     /// [`BundleError`].
@@ -168,15 +167,14 @@ impl Quest<'_> {
     /// Fetches the oldest unknown ancestors of `head`, and `head` itself where they are not too many.
     ///
     /// # Errors
-    /// [`BundleError`] with the first block that is missing or unsound; nothing is to be taken in
-    /// then.
+    /// [`BundleError`] with the first block that is missing or invalid. Nothing may be adopted in that case.
     pub async fn fetch(&self, head: &Cid) -> Result<Bundle, BundleError> {
         let (links, mut kept) = self.walk(head).await?;
         let mut order: Vec<(u64, Cid)> = links
             .iter()
             .map(|(cid, link)| (link.lamport, *cid))
             .collect();
-        // A parent's number is lower than its child's: the oldest so many need no others.
+        // A parent's Lamport number is below its child's, so a prefix of this order includes its own ancestors.
         order.sort();
         let all = order.len();
         let mut certificates = BTreeMap::new();
@@ -237,7 +235,7 @@ impl Quest<'_> {
         Ok((links, kept))
     }
 
-    /// Checks revisions that are held already, with all they rest on.
+    /// Checks already stored revisions and all blocks they reference.
     ///
     /// # Errors
     /// [`BundleError`] with the first block that is missing or unsound.
@@ -265,7 +263,7 @@ impl Quest<'_> {
             let term = link
                 .map(|link| link.term)
                 .or_else(|| self.known.get(parent).copied());
-            // Or the order of stages and of writes could be turned round.
+            // Otherwise the order of stages and of writes could be reversed.
             if lamport >= body.lamport || term.is_some_and(|term| term > body.term) {
                 return Err(unsound(&cid, "its term or number is below its parents'"));
             }
@@ -322,7 +320,7 @@ impl Quest<'_> {
         get(self.content, cid, self.providers).await
     }
 
-    /// A block that the revision `of` rests on.
+    /// Fetches a block that the revision `of` references.
     async fn part(&self, part: &'static str, cid: &Cid, of: &Cid) -> Result<Vec<u8>, BundleError> {
         self.get(cid).await.map_err(|error| match error {
             BundleError::Missing { cid, cause } => BundleError::Incomplete {
@@ -394,7 +392,7 @@ pub fn open_certificate(cid: &Cid, bytes: &[u8]) -> Result<Certificate, BundleEr
     check_cid(cid, bytes).map_err(|error| unsound(cid, error.to_string()))?;
     let certificate: Certificate =
         from_dag_cbor(bytes).map_err(|error| unsound(cid, error.to_string()))?;
-    // One certificate has one block, as one artifact and one revision have.
+    // Like an artifact or a revision, a certificate has exactly one valid encoding.
     let canonical = to_dag_cbor(&certificate).map_err(|error| unsound(cid, error.to_string()))?;
     if canonical != bytes {
         return Err(unsound(cid, "it is not in canonical form".to_owned()));
@@ -405,9 +403,8 @@ pub fn open_certificate(cid: &Cid, bytes: &[u8]) -> Result<Certificate, BundleEr
     Ok(certificate)
 }
 
-/// Reads an artifact block and checks its form, sizes and protected paths. What is new and what counts
-/// may point at depends on the playbook, and what its words say on the lists of this build: that is for
-/// [`gates::check`].
+/// Reads an artifact block and checks its form, sizes and protected paths. Novelty and count targets depend
+/// on the playbook, and text checks on this build's word lists, so those are left to [`gates::check`].
 ///
 /// # Errors
 /// [`BundleError::Unsound`].
@@ -426,7 +423,7 @@ pub fn open_artifact(
     }
     let alone = gates::reverts_alone(&artifact.body().delta);
     alone.map_err(|refused| unsound_by(cid, refused.gate, refused.reason))?;
-    // The gates judge words, and then what is relative, last: such an artifact passed all others.
+    // Text checks and state-dependent checks run last, so an artifact they refuse passed all the others.
     match validate_artifact(state, artifact.body(), &Limits::default()) {
         Err(refusal) if !refusal.is_relative() && !refusal.is_textual() => {
             Err(unsound_by(cid, refusal.gate(), refusal.to_string()))

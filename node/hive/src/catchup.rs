@@ -1,4 +1,4 @@
-//! Messages that come late, by sync instead of gossip.
+//! Messages that arrive late, by sync instead of gossip.
 
 use pagi_api::now_ms;
 use pagi_messages::{
@@ -10,7 +10,7 @@ use crate::{
     inbox::{self, Judgement, Rejection},
 };
 
-/// How old a message may be that comes by sync, in milliseconds: a day.
+/// Maximum age of a message received by sync, in milliseconds: one day.
 pub const MAX_SYNCED_AGE_MS: u64 = 24 * 3_600_000;
 
 /// Whether a message still matters to a node that was away when it was sent. Presence does not.
@@ -29,26 +29,26 @@ pub fn is_kept(message: &Coordination) -> bool {
     }
 }
 
-/// What an unchecked message says of itself, if it is one that is kept.
+/// The unverified author and body of a message, if it is of a kind that is kept for sync.
 #[must_use]
 pub fn glance(data: &[u8]) -> Option<(Did, Coordination)> {
     let signed: Signed<Coordination> = from_dag_cbor(data).ok()?;
     is_kept(&signed.body).then_some((signed.author, signed.body))
 }
 
-/// Reads a message that came by sync: the judgement of gossip, but for its age.
+/// Reads a message received by sync. The checks are those for gossip, except for the age limit.
 ///
 /// # Errors
 /// [`Rejection`].
 pub fn synced(data: &[u8], now_ms: u64) -> Result<Verified<Coordination>, Rejection> {
     let signed: Signed<Coordination> = from_dag_cbor(data)?;
     let timestamp = signed.body.timestamp();
-    // It is the author's word that counts, not that of the peer it was fetched from.
+    // The author counts as the publisher, not the peer that the message was fetched from.
     let publisher = signed
         .author
         .peer_id()
         .map_err(|error| Rejection::Signature(error.to_string()))?;
-    // Judged as if it came in time; whether it does is another question.
+    // Validate at the message's own timestamp; its age is checked below.
     let message = inbox::coordination(&publisher, data, timestamp)?;
     let ahead = timestamp.saturating_sub(now_ms);
     let behind = now_ms.saturating_sub(timestamp);
@@ -62,8 +62,7 @@ pub fn synced(data: &[u8], now_ms: u64) -> Result<Verified<Coordination>, Reject
 }
 
 impl Hive {
-    /// Takes in a message that came by sync. Its author need not be alive any more, so nobody is
-    /// taken for alive because of it.
+    /// Handles a message received by sync. Its author may be offline by now, so no node is marked as alive.
     pub async fn caught_up(&self, data: &[u8]) -> Judgement {
         let now = now_ms();
         let message = match synced(data, now) {

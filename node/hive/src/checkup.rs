@@ -1,7 +1,7 @@
-//! The stored history, replayed with all it rests on; nobody else is asked for anything.
+//! Verifies the stored history and all blocks it references, without contacting any peer.
 //!
-//! Links first: every hash, signature and parent. Then, the oldest first, each revision's election
-//! certificate, evaluation report and artifacts, by the checks that a revision of another node meets
+//! Links are checked first: every hash, signature and parent. Then, oldest first, each revision's election
+//! certificate, evaluation report and artifacts get the same checks as a revision from another node
 //! ([`bundle`](crate::bundle)).
 
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ use crate::{
     ports::{Content, FetchError, NetworkError},
 };
 
-/// Blocks as they lie here.
+/// A read-only view of the locally stored blocks.
 struct Here<'a>(&'a dyn Content);
 
 #[async_trait]
@@ -37,8 +37,8 @@ impl Content for Here<'_> {
     }
 }
 
-/// A history as twins of this build see it: every link is checked, and lessons that its gates would not
-/// let them [read](gates::readable) are ignored.
+/// Replays a history as twins of this build see it: every link is checked, and lessons that are not
+/// [readable](gates::readable) under this build's gates are ignored.
 ///
 /// # Errors
 /// [`HiveError::History`] with the first bad link.
@@ -62,11 +62,11 @@ pub(crate) fn blocks(store: &Store) -> Result<Vec<(Cid, Vec<u8>)>, HiveError> {
         .collect()
 }
 
-/// Checks the whole history in `store`, for a node that runs as for one that does not.
+/// Checks the whole history in `store`, whether or not the node is running.
 ///
 /// # Errors
-/// [`HiveError::History`] with the first bad link, or [`HiveError::Foundation`] with the first block
-/// that a revision rests on and that does not hold.
+/// [`HiveError::History`] with the first bad link, or [`HiveError::Foundation`] with the first missing or
+/// invalid block that a revision references.
 pub async fn verify(
     genesis: Genesis,
     store: &Store,

@@ -11,8 +11,7 @@ use pagi_playbook::{Genesis, State, Tally, diff};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// Compares two revisions of the history in `blocks` (CID and bytes); without `from`, the first
-/// parent of `to` and it.
+/// Compares two revisions of the history in `blocks` (CID and bytes). `from` defaults to the first parent of `to`.
 ///
 /// # Errors
 /// [`ApiError::NotFound`] for a revision that is not there, [`ApiError::Internal`] for a history that
@@ -45,8 +44,8 @@ pub fn compare(
     })
 }
 
-/// The differences from `before` to `after`: settings by path, then what is learned by id. What is
-/// retired counts as gone.
+/// The differences from `before` to `after`: settings by path, then learned entries by id. Retired entries
+/// count as removed.
 pub fn changes(before: &State, after: &State) -> Vec<PlaybookChange> {
     let settings = diff(before.settings(), after.settings())
         .into_iter()

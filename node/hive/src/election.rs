@@ -26,16 +26,15 @@ use crate::{
 
 /// Where the machine's durable state is kept.
 const SETTING: &str = "election";
-/// A message that cannot be handed to the network for so long is given up; the machine repeats what
-/// matters.
+/// Timeout for handing a message to the network. The message is then dropped; the machine resends important ones.
 const SEND_PATIENCE: Duration = Duration::from_secs(2);
-/// Messages that wait to be handed to the network.
+/// Capacity of the queue of outgoing messages.
 const OUTGOING: usize = 64;
 /// The first wait before a certificate is stored again; it doubles each time.
 const STORE_AGAIN: Duration = Duration::from_millis(250);
-/// Time for one try to store a certificate.
+/// Timeout for one attempt to store a certificate.
 const STORE_PATIENCE: Duration = Duration::from_secs(5);
-/// Tries to store the own certificate before the office is given back.
+/// Maximum number of retries to store this node's certificate before it steps down.
 const STORE_TRIES: u32 = 4;
 
 /// The MO in office and the block of its certificate.
@@ -55,7 +54,7 @@ pub struct Office {
 
 pub(crate) enum Command {
     Input(Input),
-    /// A message of another node, and where to say what the election made of it.
+    /// A message from another node, and the channel for the election's verdict on it.
     Message {
         message: Box<Verified<ElectionMessage>>,
         judged: oneshot::Sender<Judgement>,
@@ -63,7 +62,7 @@ pub(crate) enum Command {
     Status(oneshot::Sender<(Status, Option<Leader>)>),
 }
 
-/// An own certificate that is being stored: the office is taken when it is there for all to fetch.
+/// This node's certificate while it is being stored. The node takes office once peers can fetch it.
 struct Pending {
     office: Office,
     block: Vec<u8>,
@@ -125,8 +124,8 @@ impl Driver {
         })
     }
 
-    /// Runs until the node stops. `members` is what was heard of other nodes: it waits behind the
-    /// election's own messages, so that a flood of presence delays no vote.
+    /// Runs until the node stops. `members` carries presence updates about other nodes. They have lower
+    /// priority than election messages, so that a flood of presence delays no vote.
     pub(crate) async fn run(
         mut self,
         mut commands: mpsc::Receiver<Command>,
@@ -158,7 +157,7 @@ impl Driver {
                 }
             };
             if let Err(error) = self.carry_out(outputs).await {
-                // A node that cannot keep its vote must not vote: it stays without a say.
+                // A node that cannot persist its vote must not vote, so it leaves the election.
                 tracing::error!(%error, "the election stops on this node: its state cannot be stored");
                 self.office.send_replace(None);
                 return;
@@ -173,14 +172,13 @@ impl Driver {
         let Self {
             outgoing, tasks, ..
         } = self;
-        // What is queued, the step-down among it, still goes out.
+        // Queued messages, including the step-down, are still sent.
         drop(outgoing);
         tasks.close();
         let _ = tokio::time::timeout(SEND_PATIENCE, tasks.wait()).await;
     }
 
-    /// Takes a message in and says at once what became of it, so that storing a vote does not hold up
-    /// its way to others.
+    /// Handles a message and reports the verdict at once, so that storing a vote does not delay forwarding.
     fn hear(
         &mut self,
         message: Verified<ElectionMessage>,
@@ -194,16 +192,16 @@ impl Driver {
         });
         let judgement = match refusal {
             Some(reason) if reason.is_misbehaviour() => Judgement::Blame(reason.to_string()),
-            // A newer one went the same way.
+            // A newer message has already been forwarded.
             Some(Refusal::Replay) => Judgement::Ignore(Refusal::Replay.to_string()),
-            // What this node cannot act on may help others.
+            // A message that this node cannot act on may still help others.
             _ => Judgement::Accept,
         };
         let _ = judged.send(judgement);
         outputs
     }
 
-    /// Carries outputs out in their order; the signed copy of each sent message goes back in.
+    /// Executes the outputs in order. The signed copy of each sent message is fed back into the machine.
     async fn carry_out(&mut self, outputs: Vec<Output>) -> Result<(), HiveError> {
         let mut outputs = VecDeque::from(outputs);
         while let Some(output) = outputs.pop_front() {
@@ -249,7 +247,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Sends a message to one member, or by gossip where there is no way to it.
+    /// Sends a message to one member, falling back to gossip if the member is unreachable.
     fn tell(&self, member: Did, data: Vec<u8>) {
         let (network, outgoing) = (self.gossip.clone(), self.outgoing.clone());
         self.tasks.spawn(async move {
@@ -278,7 +276,7 @@ impl Driver {
         let mine = office.mo == *self.identity.did();
         self.put(office.certificate, block.clone(), Duration::ZERO);
         if mine {
-            // What this node signs as MO names the certificate: it must be there to be fetched.
+            // Revisions that this node signs as MO reference the certificate, so it must be fetchable first.
             self.office.send_if_modified(|now| {
                 let keep = now.as_ref().is_some_and(|now| now.mo == office.mo);
                 !keep && now.take().is_some()
@@ -295,7 +293,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Stores a certificate beside the election.
+    /// Stores a certificate in the background.
     fn put(&self, cid: Cid, block: Vec<u8>, after: Duration) {
         let (content, stored) = (self.content.clone(), self.stored.clone());
         let work = async move {
@@ -308,7 +306,7 @@ impl Driver {
             .spawn(self.stop.clone().run_until_cancelled_owned(work));
     }
 
-    /// A certificate is stored or not; the input that follows from it.
+    /// Handles the result of storing a certificate. Returns the resulting input for the machine, if any.
     fn certificate_stored(
         &mut self,
         cid: &Cid,

@@ -1,4 +1,4 @@
-//! What the hive can fail with.
+//! The hive's errors.
 
 use cid::Cid;
 use pagi_api::{ApiError, Thing};
@@ -19,10 +19,10 @@ pub enum HiveError {
     /// The starter playbook cannot be a genesis.
     #[error("the starter playbook cannot be used: {0}")]
     Genesis(#[from] GenesisError),
-    /// The stored history does not hold.
+    /// The stored history is invalid.
     #[error("the stored playbook history is damaged: {0}")]
     History(#[from] BadLink),
-    /// Something that a stored revision rests on does not hold.
+    /// A block that a stored revision references is missing or invalid.
     #[error("the stored playbook history is damaged: {0}")]
     Foundation(#[from] BundleError),
     /// A stored name is not a CID.
@@ -46,7 +46,7 @@ pub enum HiveError {
     /// This node does not hold the artifact.
     #[error("there is no artifact {0} on this node")]
     UnknownArtifact(Cid),
-    /// The artifact does not wait for a person's judgement.
+    /// The artifact is not awaiting manual review.
     #[error("the artifact {cid} is {status}: it does not wait for a judgement")]
     NotWaiting {
         /// The artifact.
@@ -57,7 +57,7 @@ pub enum HiveError {
     /// A body could not be signed.
     #[error(transparent)]
     Signed(#[from] SignedError),
-    /// A revision made here does not fit the history; a fault of the program.
+    /// A revision made by this node does not fit the history. This is a bug.
     #[error(transparent)]
     Revision(#[from] RevisionError),
     /// The store failed; nothing was acknowledged.

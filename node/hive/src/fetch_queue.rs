@@ -1,42 +1,40 @@
-//! What was announced and is still to be fetched: quotas, fair turns, retries, and what was refused.
-//! Sans-IO.
+//! The queue of announced CIDs still to be fetched: quotas, fair scheduling, retries and refusals. Sans-IO.
 //!
-//! Anyone may announce anything, so everything is counted per announcer: how many announcements wait,
-//! and how many are fetched at the same time. Announcers take turns. An announcement that cannot be
-//! had yet waits longer each time; one that was refused for good is remembered and not looked at
-//! again.
+//! Any peer may announce anything, so limits apply per announcer: on queued announcements and on concurrent
+//! fetches. Announcers are served round-robin. A failed fetch is retried with exponential backoff. A
+//! permanently refused CID is remembered and not fetched again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cid::Cid;
 use pagi_messages::Did;
 
-/// Announcers remembered for one announcement.
+/// Maximum number of announcers remembered per announcement.
 const MAX_SOURCES: usize = 4;
-/// Refusals remembered.
+/// Maximum number of refusals remembered.
 const MAX_REFUSED: usize = 4096;
 
-/// How much is taken in.
+/// Limits on queued announcements and concurrent fetches.
 #[derive(Clone, Copy, Debug)]
 pub struct Quota {
-    /// Announcements of one announcer that wait.
+    /// Maximum queued announcements per announcer.
     pub waiting: usize,
-    /// Announcements that wait in all.
+    /// Maximum queued announcements in total.
     pub total: usize,
-    /// Fetches of one announcer's at the same time.
+    /// Maximum concurrent fetches per announcer.
     pub fetches: usize,
-    /// Fetches in all at the same time.
+    /// Maximum concurrent fetches in total.
     pub all_fetches: usize,
 }
 
-/// How long something that cannot be had is tried.
+/// The retry policy for failed fetches.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
     /// The first wait after a failure, milliseconds; it doubles each time.
     pub first_ms: u64,
     /// The longest wait between two tries, milliseconds.
     pub longest_ms: u64,
-    /// Tries before an announcement is forgotten until somebody repeats it.
+    /// Number of attempts after which an announcement is dropped, until it is announced again.
     pub tries: u32,
 }
 
@@ -53,13 +51,13 @@ impl Default for Patience {
 /// What became of an announcement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Offer {
-    /// It is new and waits for its turn.
+    /// It is new and was queued.
     New,
-    /// It waits already.
+    /// It is already queued.
     Known,
-    /// It was refused for good before.
+    /// It was permanently refused earlier.
     Refused,
-    /// Its announcer has too many waiting.
+    /// Its announcer has too many queued announcements.
     OverQuota,
 }
 
@@ -68,10 +66,10 @@ struct Entry {
     sources: Vec<Did>,
     tries: u32,
     due_ms: u64,
-    /// From when on a failure counts as one more try: those that only came because something changed
-    /// do not use its tries up.
+    /// When the backoff ends, in milliseconds. Earlier attempts, triggered by a change of circumstances, do
+    /// not count towards the retry limit.
     counts_ms: u64,
-    /// Something changed while it was being fetched: what comes of the fetch may be out of date.
+    /// Circumstances changed during the fetch, so its result may be out of date.
     woken: bool,
 }
 
@@ -82,11 +80,11 @@ pub struct Intake {
     patience: Patience,
     entries: BTreeMap<Cid, Entry>,
     by_source: BTreeMap<Did, BTreeSet<Cid>>,
-    /// What is being fetched, and whose turn it was.
+    /// Fetches in progress, each with the announcer it is charged to.
     running: BTreeMap<Cid, Did>,
     refused: BTreeSet<Cid>,
     refused_order: VecDeque<Cid>,
-    /// Who had the last turn.
+    /// The announcer that was served last.
     turn: Option<Did>,
 }
 
@@ -111,8 +109,7 @@ impl Intake {
         self.announce(cid, from, false, now_ms)
     }
 
-    /// As [`offer`](Self::offer), by somebody whose word counts: it is remembered among the
-    /// announcers even where they are many.
+    /// Like [`offer`](Self::offer), but from the MO: it is recorded as an announcer even if the list is full.
     pub fn offer_by_mo(&mut self, cid: Cid, from: &Did, now_ms: u64) -> Offer {
         self.announce(cid, from, true, now_ms)
     }
@@ -154,7 +151,7 @@ impl Intake {
         Offer::New
     }
 
-    /// Drops an announcement of whoever has most, unless `from` has as many.
+    /// Drops an announcement of the announcer that has the most, unless `from` would then have as many.
     fn make_room(&mut self, from: &Did) -> bool {
         let own = self.by_source.get(from).map_or(0, BTreeSet::len);
         let most = self.by_source.iter().max_by_key(|(_, all)| all.len());
@@ -172,8 +169,7 @@ impl Intake {
         })
     }
 
-    /// What to fetch next, with everyone who announced it; none where nothing is due or enough is
-    /// under way.
+    /// The next CID to fetch, with its announcers. `None` if nothing is due or the concurrency limit is reached.
     pub fn next(&mut self, now_ms: u64) -> Option<(Cid, Vec<Did>)> {
         if self.running.len() >= self.quota.all_fetches {
             return None;
@@ -217,8 +213,8 @@ impl Intake {
         entry.map(|entry| entry.sources.clone()).unwrap_or_default()
     }
 
-    /// It could not be had: it is tried again later, and forgotten after many tries. Returns whether
-    /// this was the last.
+    /// Schedules a retry after a failed fetch, or drops the entry at the retry limit. Returns whether it was
+    /// dropped.
     pub fn retry(&mut self, cid: &Cid, now_ms: u64) -> bool {
         self.running.remove(cid);
         let Some(entry) = self.entries.get_mut(cid) else {
@@ -237,8 +233,7 @@ impl Intake {
         false
     }
 
-    /// It may not be taken in yet: it is looked at again when [`wake`](Self::wake) says so, or after
-    /// the longest wait.
+    /// Postpones an entry that may not be adopted yet, until [`wake`](Self::wake) or for the longest wait.
     pub fn postpone(&mut self, cid: &Cid, now_ms: u64) {
         self.running.remove(cid);
         if let Some(entry) = self.entries.get_mut(cid) {
@@ -251,7 +246,7 @@ impl Intake {
         }
     }
 
-    /// More of it is to be fetched at once.
+    /// Makes an entry due at once and resets its retries, because there is more of it to fetch.
     pub fn again(&mut self, cid: &Cid, now_ms: u64) {
         self.running.remove(cid);
         if let Some(entry) = self.entries.get_mut(cid) {
@@ -261,7 +256,7 @@ impl Intake {
         }
     }
 
-    /// It is dealt with.
+    /// Removes an entry.
     pub fn forget(&mut self, cid: &Cid) {
         self.running.remove(cid);
         for source in self.entries.remove(cid).into_iter().flat_map(|e| e.sources) {
@@ -278,7 +273,7 @@ impl Intake {
         }
     }
 
-    /// It is refused for good.
+    /// Refuses a CID permanently.
     pub fn refuse(&mut self, cid: Cid) {
         self.forget(&cid);
         if self.refused.insert(cid) {
@@ -291,7 +286,7 @@ impl Intake {
         }
     }
 
-    /// Circumstances changed: everything that waits is due.
+    /// Makes every queued entry due now, because circumstances changed.
     pub fn wake(&mut self, now_ms: u64) {
         for entry in self.entries.values_mut() {
             entry.due_ms = entry.due_ms.min(now_ms);
@@ -299,7 +294,7 @@ impl Intake {
         }
     }
 
-    /// Drops what `done` says is done.
+    /// Drops the entries for which `done` returns true.
     pub fn drop_done(&mut self, done: impl Fn(&Cid) -> bool) {
         let gone: Vec<Cid> = self
             .entries
@@ -310,7 +305,7 @@ impl Intake {
         gone.iter().for_each(|cid| self.forget(cid));
     }
 
-    /// When something that waits becomes due, milliseconds; none where nothing waits.
+    /// When the next queued entry is due, in milliseconds. `None` if nothing is queued.
     #[must_use]
     pub fn next_due_ms(&self) -> Option<u64> {
         self.entries

@@ -1,4 +1,4 @@
-//! The gates that need more than an artifact and a state: red lines, reverts, the evaluation's bar.
+//! The gates that need more than an artifact and a state: red lines, reverts, the evaluation threshold.
 
 use std::sync::Arc;
 
@@ -10,25 +10,25 @@ use pagi_playbook::{
 use pagi_policy::{EthicsConfig, EthicsGate, HarmCategory, PolicyError, Subject, Verdict};
 use serde_json::Value;
 
-/// How much the settings may grow by what is learned, in bytes of JSON.
+/// Maximum growth of the settings through learning, in bytes of JSON.
 const MAX_SETTINGS: usize = 32 * 1024;
 
 /// Why an artifact may not be merged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the {gate} gate: {reason}")]
 pub struct Refused {
-    /// Which gate says so.
+    /// The gate that refused it.
     pub gate: Gate,
     /// Why.
     pub reason: String,
-    /// Another state of the playbook might take it in.
+    /// The refusal depends on the playbook's state: another state might accept the artifact.
     pub relative: bool,
-    /// It points at what is not known yet, so it may wait for that.
+    /// The artifact references something not yet known, so it may be deferred until that is known.
     pub waits: bool,
 }
 
 impl Refused {
-    /// A refusal for good.
+    /// A permanent refusal.
     #[must_use]
     pub fn new(gate: Gate, reason: impl Into<String>) -> Self {
         Self {
@@ -69,7 +69,7 @@ pub fn ethics(genesis: &State) -> Result<Arc<EthicsGate>, PolicyError> {
             })
             .collect(),
         refusal_response: theirs.refusal_response,
-        // What is learned always meets every line.
+        // Learned content is always checked against every red line.
         alignment_check: true,
     };
     EthicsGate::new(config).map(Arc::new)
@@ -87,7 +87,7 @@ pub fn check(
 ) -> Result<(), Refused> {
     let body = artifact.body();
     match validate_artifact(state, body, &Limits::default()) {
-        // A relative refusal comes last: whatever else is wrong shows below.
+        // A state-dependent refusal has the lowest priority: any other refusal is reported first.
         Err(refusal) if refusal.is_relative() => {
             absolute(state, artifact, ethics, mo)?;
             Err(Refused {
@@ -145,8 +145,8 @@ fn absolute(
     Ok(())
 }
 
-/// Whether a delta that takes artifacts back does nothing else. Who refuses what one teaches would have to
-/// take it back whole, and what it had taken back would return unjudged.
+/// Checks that a delta which reverts artifacts does nothing else. Otherwise refusing its lessons would mean
+/// reverting the whole delta, which would restore the artifacts it had reverted without any check.
 ///
 /// # Errors
 /// [`Refused`] where it does both.
@@ -169,11 +169,11 @@ pub fn red_lines(artifact: &Verified<Artifact>, ethics: &EthicsGate) -> Result<(
     within(texts, ethics)
 }
 
-/// What the words of a lesson say against it that others merged. The lists of words differ from one build
-/// to the next, so this is no reason to refuse a history, only to let no twin read the lesson.
+/// Checks the text of a lesson that another node merged. Word lists differ between builds, so a failure does
+/// not invalidate the history. It only hides the lesson from twins.
 ///
 /// # Errors
-/// [`Refused`] by the gate that dislikes them.
+/// [`Refused`] by the gate that refuses the text.
 pub fn readable(delta: &Delta, ethics: &EthicsGate) -> Result<(), Refused> {
     scan_delta(delta).map_err(|refusal| Refused::new(refusal.gate(), refusal.to_string()))?;
     within(words(delta), ethics)

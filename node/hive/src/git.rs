@@ -1,11 +1,11 @@
 //! The Git bridge: playbook and artifacts in a Git repository, so that people can review on a forge.
 //!
-//! The layout is the earlier prototype's: `playbook.toml` on the main branch, and for each artifact a
-//! branch `swarm/improvement/{timestamp}-{uuid}` with `hive_artifacts/{uuid}.toml` and the playbook as
-//! it would be. Off unless `[hive.git] remote` is set. What people change on the main branch is offered
-//! as an artifact, and the playbook is written there again only when that change is adopted. A worker
-//! runs the `git` program one job at a time; twins only queue, so a slow or missing forge holds no
-//! goal up. How each job ended is in the audit log.
+//! The layout is the earlier prototype's: `playbook.toml` on the main branch, and for each artifact a branch
+//! `swarm/improvement/{timestamp}-{uuid}` with `hive_artifacts/{uuid}.toml` and the resulting playbook. The
+//! bridge is off unless `[hive.git] remote` is set. Manual changes on the main branch are offered as an
+//! artifact, and the playbook is written there again only once that change is adopted. A worker runs the
+//! `git` program one job at a time. Twins only queue jobs, so a slow or missing forge blocks no goal. Each
+//! job's result is in the audit log.
 
 mod change;
 mod copy;
@@ -31,9 +31,9 @@ use crate::{Hive, HiveError};
 
 /// The `twin_id` of artifacts that bring a person's change from the forge. The node signs them.
 pub(crate) const FORGE: &str = "forge";
-/// Jobs that wait at the most.
+/// Maximum number of queued jobs.
 const WAITING: usize = 64;
-/// How long a caller waits for a job; less than a tool may take.
+/// How long a caller waits for a job. Shorter than the timeout of a tool call.
 const ANSWER: Duration = Duration::from_secs(20);
 
 /// `[hive.git]`.
@@ -46,7 +46,7 @@ pub struct GitSection {
     pub branch: String,
     /// The program.
     pub program: PathBuf,
-    /// Seconds between two looks at the main branch. 0: only `hive_pull` looks.
+    /// Seconds between fetches of the main branch. 0: only `hive_pull` fetches.
     pub fetch_seconds: u32,
     /// Every lesson gets a branch, not only those of `hive_push`.
     pub branch_each_lesson: bool,
@@ -78,7 +78,7 @@ pub enum GitError {
         /// Why.
         cause: std::io::Error,
     },
-    /// Git said no.
+    /// A Git command failed.
     #[error("git {what}: {said}")]
     Git {
         /// What was done.
@@ -86,7 +86,7 @@ pub enum GitError {
         /// Its reason.
         said: String,
     },
-    /// The remote has it already, word for word.
+    /// The remote already has identical content.
     #[error(
         "the main branch has this artifact and its playbook already: there is nothing to commit"
     )]
@@ -106,7 +106,7 @@ pub enum GitError {
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// Git keeps a branch as a file, and those below it in a folder of the same name.
+    /// An existing branch blocks the name: Git stores branch `a` as a file, but `a/b` needs a folder `a`.
     #[error(
         "the repository has a branch `{0}`, so there can be none below `{0}/`: rename that branch"
     )]
@@ -130,14 +130,14 @@ pub enum GitError {
     Unfinished,
 }
 
-/// What went wrong the last time that the repository was read, and written.
+/// The errors of the last read and the last write of the repository.
 #[derive(Default)]
 struct Problems {
     reading: Option<String>,
     writing: Option<String>,
 }
 
-/// One thing to bring to the repository.
+/// One write to the repository.
 enum Job {
     /// The playbook's head at the time of the request, and where to send the result.
     Playbook(Cid, oneshot::Sender<Result<(), GitError>>),
@@ -177,7 +177,7 @@ impl Lesson {
     }
 }
 
-/// Takes jobs.
+/// A handle for queueing jobs.
 #[derive(Clone)]
 pub struct Bridge {
     queue: mpsc::Sender<Job>,
@@ -225,7 +225,7 @@ impl Bridge {
         Ok(Some((bridge, worker.run(section.clone(), jobs))))
     }
 
-    /// Why the repository was not read or written the last time; none if it was.
+    /// The error of the last read or write of the repository. `None` if both succeeded.
     #[must_use]
     pub fn problem(&self) -> Option<String> {
         let problems = self.problems.borrow();
@@ -236,8 +236,8 @@ impl Bridge {
             .cloned()
     }
 
-    /// Queues the playbook for the main branch; `head` names the job in the audit log. What people changed
-    /// there is taken in first.
+    /// Queues the playbook for the main branch; `head` identifies the job in the audit log. Manual changes on
+    /// that branch are imported first.
     ///
     /// # Errors
     /// [`GitError::Busy`].
@@ -261,7 +261,7 @@ impl Bridge {
         }
     }
 
-    /// Queues an artifact for a branch of its own, with the playbook as it would be. Returns the branch.
+    /// Queues an artifact for its own branch, with the resulting playbook. Returns the branch name.
     ///
     /// # Errors
     /// [`GitError::Busy`].
@@ -274,13 +274,13 @@ impl Bridge {
     }
 }
 
-/// The first line of `text`, at most so many characters of it.
+/// The first line of `text`, cut to `most` characters.
 fn short(text: &str, most: usize) -> String {
     let line = text.lines().next().unwrap_or_default().chars();
     line.filter(|c| !c.is_control()).take(most).collect()
 }
 
-/// `20261124T131500Z`: what a branch's name may hold of a time.
+/// A timestamp that is valid in a branch name, such as `20261124T131500Z`.
 fn stamp(milliseconds: u64) -> String {
     let text = pagi_messages::event::rfc3339(pagi_messages::event::from_unix_ms(milliseconds));
     let seconds = text

@@ -1,28 +1,28 @@
-//! How soon to answer a node that turns up. Sans-IO.
+//! How soon to greet a node that appears. Sans-IO.
 //!
-//! A greeting goes to the whole swarm. Whoever makes nodes appear and disappear all the time must not
-//! get one for each: when they are asked for without a pause, the wait between two grows, up to the
-//! shortest period at which presence is sent anyway.
+//! A greeting goes to the whole swarm, so a peer that keeps making nodes appear and disappear must not
+//! trigger one each time. Under continuous requests the delay between greetings grows, up to the shortest
+//! regular presence period.
 
 use std::time::{Duration, Instant};
 
-/// Several peers often turn up together: one greeting is enough.
+/// Initial delay of a greeting. Several peers often appear together, and one greeting is enough.
 const FIRST: Duration = Duration::from_millis(200);
-/// Longest wait.
+/// Maximum delay of a greeting.
 const LONGEST: Duration = Duration::from_secs(12);
-/// Greetings at the first wait before it grows.
+/// Number of greetings sent with the initial delay before the delay grows.
 const FREE: u32 = 8;
 
 /// When greetings were sent.
 #[derive(Clone, Debug, Default)]
 pub struct Greetings {
-    /// How many lately.
+    /// Number of recent greetings.
     lately: u32,
     last: Option<Instant>,
 }
 
 impl Greetings {
-    /// A greeting is asked for at `now`: how long to wait before it is sent.
+    /// Records a request for a greeting at `now`. Returns the delay before sending it.
     pub fn asked(&mut self, now: Instant) -> Duration {
         if let Some(last) = self.last {
             let passed = now.saturating_duration_since(last).as_secs() / LONGEST.as_secs();

@@ -1,21 +1,21 @@
-//! Whether the head of a history may be believed: who voted for its author, and what this node knows
+//! Decides whether to trust the head of a history, based on who voted for its author and what this node knows
 //! of the voters. Pure.
 //!
-//! Anyone can certify itself with an electorate of one, so a valid certificate alone proves nothing.
-//! What counts is whether the swarm this node lives in stands behind a head. It does when the MO this
-//! node follows made it or says that it is its head.
+//! Any node can certify itself with an electorate of one, so a valid certificate alone proves nothing. A head
+//! is trusted if this node's swarm backs it: the MO that this node follows made it, or announces it as its
+//! head.
 //!
-//! The office itself must be a *mandate*: most of its voters are known here, and its electorate is
-//! more than half of the live nodes (of 31 at the most). No revision may be of a higher term than the
-//! office: a claim of a far term would win every later write otherwise. The ancestors of a believed
-//! head are believed with it, because whoever made the head checked them; so a newcomer needs to know
-//! today's swarm only, not the voters of years ago.
+//! The MO itself must have a *mandate*: most of its voters are known to this node, and its electorate is more
+//! than half of the live nodes (counting at most 31). No revision may have a higher term than the MO's, or a
+//! claim of a far-future term would win over every later write. The ancestors of a trusted head are trusted
+//! too, because the head's author checked them. A newcomer therefore needs to know only today's swarm, not
+//! the voters of years ago.
 //!
-//! Any other head is the last word of an MO before this one, the work of a part of the swarm that was
-//! cut off, or a forgery: a certificate does not end with its term, so whoever was MO once could write
-//! under it for ever. Only the MO may take such a head in, only where its voters are members of the
-//! swarm, and what the gates for artifacts refuse of it is taken back at once: an old certificate gives
-//! no more power than an artifact does. Everybody else waits until the MO has joined it.
+//! Any other head is the last revision of a former MO, the work of a network partition, or a forgery: a
+//! certificate does not expire with its term, so a former MO could sign with it forever. Only the MO may
+//! adopt such a head, and only if its voters are members of the swarm. Any of its artifacts that the gates
+//! refuse are reverted at once, so an old certificate gives no more power than an artifact does. All other
+//! nodes wait until the MO has merged the head.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -24,10 +24,10 @@ use pagi_messages::Did;
 
 use crate::election::Office;
 
-/// What a certificate is worth here.
+/// How much this node trusts a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Weight {
-    /// Most voters are known and the electorate speaks for the live swarm.
+    /// Most voters are known and the electorate represents the live swarm.
     Mandate,
     /// Most voters are known; the electorate is a small part of the live swarm.
     Narrow,
@@ -40,7 +40,7 @@ pub enum Weight {
 pub struct Standing {
     /// This node.
     pub me: Did,
-    /// The nodes heard lately, this one too.
+    /// The recently seen nodes, including this one.
     pub live: Arc<BTreeSet<Did>>,
     /// Nodes that belonged to an electorate this node followed, or that it has long known.
     pub members: Arc<BTreeSet<Did>>,
@@ -51,11 +51,11 @@ pub struct Standing {
 /// What to do with an announced head.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Belief {
-    /// Take it in.
+    /// Adopt it.
     Believed,
-    /// As MO: join it, without what a gate refuses.
+    /// As MO: merge it, except for anything a gate refuses.
     Probation,
-    /// Not now; why not.
+    /// Do not adopt it yet, for the given reason.
     NotYet(String),
 }
 
@@ -79,7 +79,7 @@ impl Standing {
         }
     }
 
-    /// Whether the office followed is a mandate.
+    /// Whether the MO that this node follows has a mandate.
     #[must_use]
     pub fn has_mandate(&self) -> bool {
         self.office.as_ref().is_some_and(|office| {
@@ -94,7 +94,7 @@ impl Standing {
         office.is_some_and(|office| office.mo == self.me)
     }
 
-    /// The highest term a revision may have; 0 where nothing may be taken in.
+    /// The highest term a revision may have; 0 if nothing may be adopted.
     #[must_use]
     pub fn ceiling(&self) -> u64 {
         let office = self.office.as_ref().filter(|_| self.has_mandate());
@@ -144,7 +144,7 @@ impl Standing {
         }
     }
 
-    /// Whether most voters are members: being heard just now is not enough.
+    /// Whether most voters are members. Having been seen recently is not enough.
     fn are_members(&self, certificate: &Certificate) -> bool {
         let members = certificate
             .voters()

@@ -44,12 +44,12 @@ pub struct HiveConfig {
     pub election: Config,
     /// Who decides what is merged.
     pub review: Review,
-    /// How artifacts are tried before they are merged; none: not at all.
+    /// Canary trial settings. `None`: artifacts are merged without a trial.
     pub canary: Option<canary::Config>,
-    /// How long something announced that cannot be had is tried.
+    /// The retry policy for fetching announced artifacts and heads.
     pub patience: Patience,
-    /// Runs the task suite for the MO. Other nodes follow no merge of lessons without its report, so a node
-    /// without it merges for itself alone.
+    /// Runs the task suite for the MO. Other nodes adopt no merge of lessons without the suite's report, so
+    /// if this is `None`, such merges apply only to this node.
     pub evaluate: Option<Arc<dyn Evaluate>>,
 }
 
@@ -66,21 +66,21 @@ struct Inner {
     outbox: Outbox,
     library: mpsc::Sender<library::Command>,
     election: mpsc::Sender<election::Command>,
-    /// What was heard of other nodes, for the election; it waits behind `election`.
+    /// Presence updates about other nodes, for the election. Lower priority than `election`.
     members: mpsc::Sender<Input>,
-    /// The nodes heard lately, this one too, for the library.
+    /// The recently seen nodes, including this one, for the library.
     live: watch::Sender<Arc<BTreeSet<Did>>>,
     snapshot: watch::Receiver<Snapshot>,
     office: watch::Receiver<Option<Office>>,
     view: Mutex<LiveView>,
     twins: Mutex<BTreeMap<String, TwinPresence>>,
-    /// Whose twins sign artifacts, for the library.
+    /// Which node each artifact author belongs to, for the library.
     authors: Arc<Mutex<Authors>>,
     /// Twins to be announced: new or changed ones.
     changed: watch::Sender<BTreeSet<String>>,
     greet: Notify,
     roll_wanted: Notify,
-    /// What others' messages say of this machine's clock.
+    /// This machine's clock skew, estimated from other nodes' messages.
     clocks: Mutex<clocks::Clocks>,
     started: Instant,
     stop: CancellationToken,
@@ -95,7 +95,7 @@ impl Hive {
     /// Replays the stored history and starts the tasks.
     ///
     /// # Errors
-    /// [`HiveError`] where the stored history does not hold.
+    /// [`HiveError`] if the stored history is invalid.
     pub async fn start(
         config: HiveConfig,
         store: Store,
@@ -174,7 +174,7 @@ impl Hive {
         Ok(hive)
     }
 
-    /// Stops the tasks; an MO gives its office back first.
+    /// Stops the tasks; an MO steps down first.
     pub async fn shutdown(&self) {
         self.inner.stop.cancel();
         self.inner.tasks.close();
@@ -199,8 +199,8 @@ impl Hive {
         self.inner.office.borrow().clone()
     }
 
-    /// The MO, where most of the nodes that are here elected it. Anybody can certify itself; only such
-    /// a mandate gives it power over others.
+    /// The MO, if most of the live nodes elected it. Any node can certify itself; only such a mandate gives
+    /// it power over others.
     #[must_use]
     pub fn mandate(&self) -> Option<Did> {
         let standing = Standing {
@@ -216,7 +216,7 @@ impl Hive {
             .map(|office| office.mo)
     }
 
-    /// Follows the office.
+    /// Subscribes to changes of the MO in office.
     #[must_use]
     pub fn watch_office(&self) -> watch::Receiver<Option<Office>> {
         self.inner.office.clone()
@@ -237,7 +237,7 @@ impl Hive {
         answer.await.map_err(|_| HiveError::Closed)
     }
 
-    /// Gives the office back, or does not take it for a lease.
+    /// Steps down as MO, or declines to become MO for the length of one lease.
     ///
     /// # Errors
     /// [`HiveError::Closed`].
@@ -273,12 +273,12 @@ impl Hive {
             .await
     }
 
-    /// As MO, takes merged artifacts back, up to 10,000 of them in one revision. Returns the artifact
-    /// that says so, or the first of them.
+    /// As MO, reverts merged artifacts, up to 10,000 in one revision. Returns the CID of the revert artifact,
+    /// or of the first if there are several.
     ///
     /// # Errors
-    /// [`HiveError::NotMo`] elsewhere, [`HiveError::Refused`] where one of them is not merged or all
-    /// are reverted already.
+    /// [`HiveError::NotMo`] if this node is not the MO, [`HiveError::Refused`] if one of the artifacts is not
+    /// merged or all are already reverted.
     pub async fn revert(&self, artifacts: Vec<Cid>, reason: String) -> Result<Cid, HiveError> {
         self.ask(|reply| library::Command::Revert {
             artifacts,
@@ -288,7 +288,7 @@ impl Hive {
         .await
     }
 
-    /// A person's judgement of an artifact that waits for one: approved, or rejected for a reason.
+    /// Applies a person's verdict to an artifact awaiting review: approved, or rejected with a reason.
     ///
     /// # Errors
     /// [`HiveError::UnknownArtifact`], [`HiveError::NotWaiting`], and [`HiveError::Refused`] where
@@ -304,7 +304,7 @@ impl Hive {
 
     /// A goal of this node's user ended. Counts for trials; returns at once.
     pub fn goal_ended(&self, reached: bool) {
-        // A queue that is full loses one of many.
+        // If the queue is full, one sample of many is lost, which is harmless.
         let _ = self
             .inner
             .library
@@ -363,7 +363,7 @@ impl Hive {
         self.inspect(move |dag| dag.state_at(&cid)).await
     }
 
-    /// Replays the history as it lies on disk, with all it rests on.
+    /// Replays and verifies the history on disk, with all blocks it references.
     ///
     /// # Errors
     /// As [`checkup::verify`].
@@ -389,25 +389,25 @@ impl Hive {
         self.inner.live.send_replace(Arc::new(live.collect()));
     }
 
-    /// Nodes heard lately, this one not among them.
+    /// Recently seen nodes, excluding this one.
     #[must_use]
     pub fn nodes(&self) -> Vec<Did> {
         self.view(|view| view.nodes())
     }
 
-    /// Twins of other nodes heard lately.
+    /// Recently seen twins of other nodes.
     #[must_use]
     pub fn known_twins(&self) -> Vec<SeenTwin> {
         self.view(|view| view.twins())
     }
 
-    /// A peer connected and listens to the coordination topic: say hello soon.
+    /// A peer connected and subscribed to the coordination topic: schedules a greeting.
     pub fn peer_listens(&self) {
         self.inner.greet.notify_one();
         self.inner.roll_wanted.notify_one();
     }
 
-    /// Waits until a neighbour should be asked for its roll.
+    /// Waits until a neighbour should be asked for its roll (its list of presence messages).
     pub async fn roll_wanted(&self) {
         self.inner.roll_wanted.notified().await;
     }

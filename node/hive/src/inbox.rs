@@ -8,15 +8,14 @@ use pagi_messages::{
 };
 use serde::de::DeserializeOwned;
 
-/// What to tell gossipsub of a message. Every message ends in exactly one of these.
+/// The verdict on a message, for gossipsub. Every message gets exactly one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Judgement {
     /// Forward it.
     Accept,
-    /// Do not forward it; whoever sent it is at fault.
+    /// Do not forward it; the sending peer is at fault.
     Reject(String),
-    /// Do not forward it; its author is at fault, which whoever forwarded it may not have been able to
-    /// see.
+    /// Do not forward it; its author is at fault, but the forwarding peer may have been unable to tell.
     Blame(String),
     /// Do not forward it; nobody is at fault.
     Ignore(String),
@@ -34,7 +33,7 @@ pub enum Rejection {
     /// The signature is not the author's.
     #[error("the signature is wrong: {0}")]
     Signature(String),
-    /// It is soundly signed and says what this version does not know.
+    /// It is validly signed, but this version does not understand its content.
     #[error("a later version's message")]
     Unknown,
     /// The author is not the peer that published it.
@@ -45,7 +44,7 @@ pub enum Rejection {
         /// The signing DID.
         author: Did,
     },
-    /// It says more of a twin than anybody wants to keep.
+    /// A twin's presence exceeds the size limits.
     #[error("the presence of a twin is too large")]
     Immodest,
     /// Its timestamp lies too far in the future.
@@ -66,7 +65,7 @@ impl Rejection {
         }
     }
 
-    /// When the message was sent by its author's clock, where only that speaks against it.
+    /// When the message was sent by its author's clock, if it was rejected only for its timestamp.
     #[must_use]
     pub fn sent_ms(&self, now_ms: u64) -> Option<u64> {
         match self {
@@ -92,8 +91,8 @@ pub fn coordination(
     Ok(message)
 }
 
-/// What to tell gossipsub of a coordination message that was acted on already. Others may wait for it; they
-/// hold what is not fit to be passed on against the one who did.
+/// The gossipsub verdict for a coordination message that was already handled. Other peers may still need it,
+/// but they penalise a node that forwards an invalid message.
 #[must_use]
 pub fn known(publisher: &str, data: &[u8], now_ms: u64) -> Judgement {
     match coordination(publisher, data, now_ms) {
@@ -102,9 +101,9 @@ pub fn known(publisher: &str, data: &[u8], now_ms: u64) -> Judgement {
     }
 }
 
-/// Reads a coordination message that someone else than its author hands on: the signature alone
-/// says whose it is. `None` for presence that is `known` (by its author and, of a twin, its id), which
-/// saves the check of the signature.
+/// Reads a coordination message relayed by a peer other than its author, so only the signature identifies the
+/// author. Returns `None` for presence that is already `known` (by author and, for a twin, its id), which
+/// skips the signature check.
 ///
 /// # Errors
 /// [`Rejection`].

@@ -8,13 +8,12 @@
 //! A stored history is checked as a whole in [`checkup`]. What a person decides comes in by [`review`], and
 //! a Git forge is written and read by [`git`].
 //!
-//! Which histories are believed is decided in [`head_trust`], what may be merged in [`gates`], who has a
-//! voice in [`authors`], and what is
-//! fetched when, and for whom, in [`fetch_queue`].
+//! [`head_trust`] decides which histories are trusted, [`gates`] what may be merged, [`authors`] who may
+//! vote, and [`fetch_queue`] what is fetched when, and for which peer.
 //!
-//! Who is MO is decided by `pagi-election`, driven in [`election`]; who is alive by
-//! [`live_view`] and, for newcomers, by [`peer_exchange`]; which gossip is let through by [`inbox`]. What the hive needs of the network it
-//! names in [`ports`], so that it builds and tests without libp2p.
+//! `pagi-election`, driven in [`election`], decides who is MO. [`live_view`] and, for newcomers,
+//! [`peer_exchange`] track who is alive. [`inbox`] filters gossip. The hive reaches the network only through
+//! the traits in [`ports`], so that it builds and tests without libp2p.
 
 pub mod authors;
 pub mod bundle;

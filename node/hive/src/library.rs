@@ -1,9 +1,9 @@
-//! The playbook library: one task that owns the DAG, takes artifacts and revisions in, and, while
-//! this node is MO, merges.
+//! The playbook library: one task that owns the DAG, accepts artifacts and revisions, and merges while this
+//! node is MO.
 //!
-//! The task itself only decides and writes to the store. Whatever waits for the network or for a
-//! task suite runs beside it and comes back as [`Done`]: fetching ([`history`], [`artifacts`]),
-//! storing blocks, evaluating and merging ([`merging`]).
+//! The task itself only decides and writes to the store. Work that waits for the network or a task suite runs
+//! in the background and reports back as [`Done`]: fetching ([`history`], [`artifacts`]), storing blocks,
+//! evaluating and merging ([`merging`]).
 
 mod artifacts;
 mod history;
@@ -46,7 +46,7 @@ use crate::{
 
 pub(crate) use history::terms;
 
-/// The playbook in force, as everybody else sees it.
+/// The playbook in force, as the rest of the node sees it.
 #[derive(Clone)]
 pub struct Snapshot {
     /// The head: the highest by (term, lamport, CID), or the genesis.
@@ -59,12 +59,12 @@ pub struct Snapshot {
     pub revisions: usize,
     /// What the playbook says.
     pub state: Arc<State>,
-    /// The same with what this node tries before it is merged; none where it tries nothing.
+    /// `state` plus the artifacts that this node is testing in a canary trial. `None` if there are none.
     pub trial: Option<Arc<State>>,
 }
 
 impl Snapshot {
-    /// What goals are run by.
+    /// The state that goals run with.
     #[must_use]
     pub fn in_force(&self) -> &Arc<State> {
         self.trial.as_ref().unwrap_or(&self.state)
@@ -78,8 +78,8 @@ pub enum Review {
     /// The gates alone.
     #[default]
     Auto,
-    /// The gates, and then a person: what this node's twins learn and, while it is MO, what others
-    /// announce waits for `pagi artifact approve`.
+    /// The gates, and then a person. Artifacts of this node's twins and, while it is MO, those of other nodes
+    /// wait for `pagi artifact approve`.
     Manual,
 }
 
@@ -127,7 +127,7 @@ pub(crate) enum Command {
     Inspect(Box<dyn FnOnce(&Dag) + Send>),
 }
 
-/// What came of work beside the task.
+/// The result of background work.
 enum Done {
     Artifact(artifacts::Fetched),
     Published(artifacts::Published),
@@ -139,37 +139,37 @@ enum Done {
 
 /// Artifacts that arrive together are merged together: the MO waits this long for more.
 const GATHER: Duration = Duration::from_millis(150);
-/// The longest wait after merges that failed; it doubles up to that.
+/// Maximum backoff after failed merges. The delay doubles with each failure.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-/// An artifact that was refused as things are may come again after so long, milliseconds.
+/// How long an artifact refused for a state-dependent reason is not reconsidered, in milliseconds.
 const REFUSED_MS: u64 = 600_000;
-/// Such artifacts remembered.
+/// Maximum number of temporarily refused artifacts remembered.
 const MAX_PAUSED: usize = 4096;
-/// How often this node looks for what it has to say again: its own artifacts, and a trial.
+/// How often this node checks whether to re-announce its own artifacts and the running trial.
 const REMIND: Duration = Duration::from_secs(10);
-/// A node heard for so long is a member of the swarm, milliseconds.
+/// How long a node must be live to count as a member of the swarm, in milliseconds.
 const MEMBER_AFTER_MS: u64 = 120_000;
-/// Members remembered.
+/// Maximum number of members remembered.
 const MAX_MEMBERS: usize = 4096;
-/// Where the members are kept.
+/// Setting key for the members.
 const MEMBERS: &str = "hive_members";
-/// Where it is kept who refused what of this node's artifacts.
+/// Setting key for which MOs refused which of this node's artifacts.
 const REFUSALS: &str = "hive_refusals";
-/// Where it is kept which artifacts a person on this node rejected.
+/// Setting key for the artifacts that a person on this node rejected.
 const REJECTED: &str = "hive_rejected";
-/// Where the authors that were counted are kept.
+/// Setting key for the authors that were counted.
 pub(crate) const AUTHORS: &str = "hive_authors";
-/// Refused heads that were audited already.
+/// Maximum number of refused heads remembered as already audited.
 const MAX_NOTED: usize = 4096;
 
-/// Announced artifacts.
+/// Fetch quota for announced artifacts.
 const ARTIFACTS: Quota = Quota {
     waiting: 256,
     total: 8192,
     fetches: 4,
     all_fetches: 16,
 };
-/// Announced heads.
+/// Fetch quota for announced heads.
 const HEADS: Quota = Quota {
     waiting: 32,
     total: 2048,
@@ -191,7 +191,7 @@ impl Waiting {
 
 pub(crate) struct Library {
     dag: Dag,
-    /// The term of every revision held, for those who fetch.
+    /// The term of every stored revision, shared with the fetch tasks.
     known: Arc<BTreeMap<Cid, u64>>,
     identity: SigningIdentity,
     store: Store,
@@ -205,51 +205,50 @@ pub(crate) struct Library {
     office: watch::Receiver<Option<Office>>,
     live: watch::Receiver<Arc<BTreeSet<Did>>>,
     snapshot: watch::Sender<Snapshot>,
-    /// Since when each live node is heard, milliseconds.
+    /// When each live node was first seen, in milliseconds.
     since: BTreeMap<Did, u64>,
     members: Arc<BTreeSet<Did>>,
-    /// Artifacts heard of and not merged yet.
+    /// Announced artifacts that are not merged yet.
     announced: Intake,
-    /// Heads heard of and not taken in yet.
+    /// Announced heads that are not adopted yet.
     heads: Intake,
-    /// What each live node last said its heads are, as far as they are not known here.
+    /// The heads that each live node last announced and that this node does not have.
     said: BTreeMap<Did, BTreeSet<Cid>>,
-    /// Heads of most of the swarm that come in stages.
+    /// Heads that most of the swarm has and that are being fetched in stages.
     common: BTreeSet<Cid>,
-    /// Artifacts that were refused as things are, and until when nobody looks at them again,
-    /// milliseconds: each look is told to the whole swarm.
+    /// Artifacts refused for a state-dependent reason, and until when they are not reconsidered, in
+    /// milliseconds. This limits traffic: each refusal is gossiped to the whole swarm.
     paused: BTreeMap<Cid, u64>,
-    /// What members have added lately, while this node is MO.
+    /// Bytes that members added recently, tracked while this node is MO.
     allowance: Allowance,
     /// Artifacts fetched and checked, waiting for the next revision.
     ready: BTreeMap<Cid, Waiting>,
-    /// Artifacts that point at what is not known here yet, and until when they wait for it,
-    /// milliseconds.
+    /// Artifacts that reference something not yet known, each with its expiry time in milliseconds.
     deferred: BTreeMap<Cid, (Waiting, u64)>,
     /// Artifacts that wait for a person; they are not fetched again.
     held: BTreeSet<Cid>,
-    /// Artifacts that a person on this node rejected. Reasons are kept as text, and some of those are what
-    /// other nodes said.
+    /// Artifacts that a person on this node rejected. The stored reasons cannot tell this: they are text, and
+    /// some come from other nodes.
     rejected: BTreeSet<Cid>,
-    /// Why artifacts were refused, for authors that have not heard it.
+    /// Why artifacts were refused, for authors that missed the refusal.
     reasons: reasons::Reasons,
     /// Artifacts of this node that nobody merged yet.
     own: BTreeMap<Cid, offered::Offered>,
-    /// The MO that was last told of them, and its term: one that was restarted has heard nothing yet.
+    /// The MO and term that `own` was last announced to. The term matters: a restarted MO knows none of them.
     told: Option<(Did, u64)>,
     /// Heads whose refusal is audited, and whether the user was told.
     noted: BTreeSet<(Cid, bool)>,
     merging: bool,
-    /// Nodes that used up their runs of the task suite in the last merge: the next takes one artifact of each.
+    /// Nodes that used up their task suite runs in the last merge. The next merge takes one artifact from each.
     unjudged: BTreeSet<Did>,
-    /// Ends the merge under way, if it is not made again yet.
+    /// Cancels the running merge, unless its revision is already being signed again.
     judging: CancellationToken,
     canary: trial::Canary,
     /// Merges that failed in a row.
     failures: u32,
     done: mpsc::Sender<Done>,
     tasks: TaskTracker,
-    /// Ends what runs beside the task when the node stops.
+    /// Cancels background work when the node stops.
     stop: CancellationToken,
 }
 
@@ -350,8 +349,8 @@ impl Library {
                 () = stop.cancelled() => break,
                 Some(done) = results.recv() => library.finished(done).await,
                 changed = office.changed(), if elections => match changed {
-                    // The election has ended on this node; what others do is taken in no more, but
-                    // its own twins still learn, and it answers.
+                    // The election has stopped on this node. It adopts no more revisions from others, but its
+                    // own twins still learn, and it still answers requests.
                     Err(_) => {
                         elections = false;
                         Ok(())
@@ -407,7 +406,7 @@ impl Library {
             && (self.may_merge() || self.dag.heads().len() > 1)
     }
 
-    /// Whether something that waits does not wait for the end of a trial.
+    /// Whether any ready artifact can be merged without waiting for a trial to end.
     fn may_merge(&self) -> bool {
         match self.canary.is_busy() {
             true => self.ready.values().any(Waiting::reverts),
@@ -523,12 +522,12 @@ impl Library {
             .into_iter()
             .flatten()
             .min()?;
-        // What is due and not started waits for a quota, so for a result.
+        // A fetch that is due but not started is blocked by a quota, so it waits for a result, not a timer.
         let wait = due.saturating_sub(now_ms());
         (wait > 0).then(|| Instant::now() + Duration::from_millis(wait))
     }
 
-    /// Runs work beside the task, until the node stops; what came of it arrives as a result.
+    /// Runs `work` in the background until the node stops. Its result is sent to the library task.
     fn beside(&self, work: impl Future<Output = Done> + Send + 'static) {
         let (done, stop) = (self.done.clone(), self.stop.clone());
         self.tasks.spawn(stop.run_until_cancelled_owned(async move {

@@ -1,4 +1,4 @@
-//! Who is alive: nodes and twins heard lately. Sans-IO.
+//! Who is alive: recently seen nodes and twins. Sans-IO.
 
 use std::collections::BTreeMap;
 
@@ -10,30 +10,30 @@ use crate::peer_exchange::Roll;
 pub const SHORTEST_PERIOD_MS: u64 = 12_000;
 /// Presence is sent at least this often, milliseconds.
 pub const LONGEST_PERIOD_MS: u64 = 300_000;
-/// Nodes in view up to which the shortest period holds. Beyond, the whole swarm sends about one
-/// presence every three seconds, however large it is, until the longest period is reached.
+/// Largest swarm, in nodes, that uses the shortest period. A larger swarm sends about one presence every
+/// three seconds in total, until the longest period is reached.
 const SMALL_SWARM: u64 = 4;
-/// Nodes in view up to which everybody greets everybody at once.
+/// Largest swarm, in nodes, in which every node greets each newcomer at once.
 const GREETING_SWARM: usize = 10;
-/// A node not heard for so many periods is gone.
+/// Number of silent presence periods after which a node counts as gone.
 const MISSED_PERIODS: u64 = 3;
-/// Nodes and twins remembered at the most.
+/// Maximum number of nodes, and of twins, remembered.
 const MAX_ENTRIES: usize = 20_000;
-/// Twins of one node remembered at the most.
+/// Maximum number of twins remembered per node.
 pub const MAX_TWINS_PER_NODE: usize = 256;
 
 /// A twin as last announced.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SeenTwin {
-    /// What it said.
+    /// The announced presence.
     pub presence: TwinPresence,
-    /// The node that said it.
+    /// The node that announced it.
     pub node: Did,
-    /// When it was heard, by this node's clock, milliseconds.
+    /// When it was received, by this node's clock, in milliseconds.
     pub heard_ms: u64,
 }
 
-/// Nodes and twins heard lately.
+/// Recently seen nodes and twins.
 #[derive(Clone, Debug, Default)]
 pub struct LiveView {
     nodes: BTreeMap<Did, u64>,
@@ -45,20 +45,20 @@ pub struct LiveView {
 }
 
 impl LiveView {
-    /// A node was heard at `now_ms`. Returns whether it is new.
+    /// Records that a node was seen at `now_ms`. Returns whether it is new.
     pub fn node_seen(&mut self, node: &Did, now_ms: u64) -> bool {
         if !self.nodes.contains_key(node) && self.nodes.len() >= MAX_ENTRIES {
             return false;
         }
-        // What a neighbour's roll tells may be older than what was heard here.
+        // An entry from a neighbour's roll may be older than what this node received directly.
         let known = self.nodes.get(node).copied();
         let heard = known.map_or(now_ms, |known| known.max(now_ms));
         self.nodes.insert(node.clone(), heard).is_none()
     }
 
-    /// `node` announced a twin at `now_ms`; returns whether that is news. Two nodes that announce the
-    /// same twin stand side by side: which of them has it, its key tells, and neither can hide the
-    /// other.
+    /// Records that `node` announced a twin at `now_ms`. Returns whether it is new. If two nodes announce the
+    /// same twin, both entries are kept, so neither can hide the other. The twin's key shows which node has
+    /// it.
     pub fn twin_seen(&mut self, node: &Did, presence: TwinPresence, now_ms: u64) -> bool {
         let key = (presence.twin_id.clone(), node.clone());
         let known = self.twins.get(&key);
@@ -87,9 +87,9 @@ impl LiveView {
         self.nodes.remove(node).is_some()
     }
 
-    /// The connection with a node is gone. Returns whether the node was dropped for it: in a large
-    /// swarm, where nodes part with peers they do not need, it gets half as long again as a period, in
-    /// which a living node is heard by another way.
+    /// Handles a lost connection to a node. Returns whether the node was dropped. In a large swarm nodes
+    /// close connections they do not need, so the node gets 1.5 periods in which its presence can arrive by
+    /// another route.
     pub fn peer_gone(&mut self, node: &Did, now_ms: u64) -> bool {
         if self.is_small() {
             return self.node_gone(node);
@@ -101,13 +101,13 @@ impl LiveView {
         false
     }
 
-    /// Whether everybody can greet everybody.
+    /// Whether the swarm is small enough for every node to greet each newcomer.
     #[must_use]
     pub fn is_small(&self) -> bool {
         self.nodes.len() < GREETING_SWARM
     }
 
-    /// Drops what was not heard for too long; returns the nodes dropped.
+    /// Drops expired nodes and twins. Returns the dropped nodes.
     pub fn expire(&mut self, now_ms: u64) -> Vec<Did> {
         let patience = self.patience_ms();
         let gone: Vec<Did> = self
@@ -129,14 +129,14 @@ impl LiveView {
         gone
     }
 
-    /// How long a node that is not heard counts as alive in a swarm of this size, milliseconds.
+    /// How long a silent node counts as alive in a swarm of this size, in milliseconds.
     #[must_use]
     pub fn patience_ms(&self) -> u64 {
         self.period_ms() * MISSED_PERIODS
     }
 
-    /// The least time between two announcements made because others turned up, milliseconds. In a
-    /// small swarm everybody greets everybody at once; in a large one that would be a storm.
+    /// Minimum interval between greetings, in milliseconds. In a small swarm every node greets each newcomer
+    /// at once; in a large one that would be a message storm.
     #[must_use]
     pub fn greeting_gap_ms(&self) -> u64 {
         if self.is_small() {
@@ -146,12 +146,12 @@ impl LiveView {
         }
     }
 
-    /// Keeps what `node` said of itself or of a twin, signed, for neighbours that ask.
+    /// Keeps the signed presence of `node` or of one of its twins, for neighbours that request the roll.
     pub fn keep(&mut self, node: &Did, twin: Option<&str>, data: &[u8], heard_ms: u64) {
         self.roll.keep(node, twin, data, heard_ms);
     }
 
-    /// What nodes said of themselves.
+    /// The signed presence messages kept for neighbours.
     #[must_use]
     pub fn roll(&self) -> &Roll {
         &self.roll
@@ -170,7 +170,7 @@ impl LiveView {
         (SHORTEST_PERIOD_MS * nodes / SMALL_SWARM).clamp(SHORTEST_PERIOD_MS, LONGEST_PERIOD_MS)
     }
 
-    /// Nodes in view, this one not among them.
+    /// Nodes in view, excluding this one.
     #[must_use]
     pub fn nodes(&self) -> Vec<Did> {
         self.nodes.keys().cloned().collect()

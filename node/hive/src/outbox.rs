@@ -1,6 +1,5 @@
-//! What goes out on the coordination topic, sent beside whoever says it: a slow network holds up
-//! neither the library nor the election. What does not fit is dropped; everything that matters is
-//! said again.
+//! Sends messages on the coordination topic in the background, so that a slow network blocks neither the
+//! library nor the election. Messages are dropped when the queue is full; important ones are resent.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,9 +12,9 @@ use crate::{
     ports::{Gossip, Topic},
 };
 
-/// Messages that wait to be sent.
+/// Maximum number of queued messages.
 const WAITING: usize = 256;
-/// A message that cannot be handed over for so long is dropped.
+/// Timeout for handing a message to the network. The message is then dropped.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Takes messages to be sent.

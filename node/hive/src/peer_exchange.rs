@@ -1,4 +1,4 @@
-//! The roll: what nodes said of themselves lately, as they signed it. Sans-IO.
+//! The roll: the nodes' recent signed presence messages. Sans-IO.
 //!
 //! Presence is repeated every few minutes in a large swarm. A node that joins, or comes back, would
 //! know only its neighbours until then; so it asks one of them for the roll. Every entry carries its
@@ -13,9 +13,9 @@ use pagi_messages::Did;
 
 /// Largest reply, in bytes.
 pub const MAX_REPLY_BYTES: usize = 512 * 1024;
-/// Messages kept at the most.
+/// Maximum number of messages kept.
 const MAX_KEPT: usize = 8_192;
-/// Bytes kept at the most.
+/// Maximum total size of the messages kept, in bytes.
 const MAX_KEPT_BYTES: usize = 4 * 1024 * 1024;
 /// Bytes before each message of a reply.
 const HEAD: usize = 12;
@@ -37,8 +37,8 @@ struct Kept {
 }
 
 impl Roll {
-    /// Keeps a signed message of `node` about itself or its twin, in place of an earlier one. Beyond
-    /// the bounds of memory new subjects are left out.
+    /// Keeps a signed message of `node` about itself or its twin, replacing an earlier one. New subjects are
+    /// skipped once the memory limits are reached.
     pub fn keep(&mut self, node: &Did, twin: Option<&str>, data: &[u8], heard_ms: u64) {
         let subject = (node.clone(), twin.map(str::to_owned));
         let old = self.kept.get(&subject);
@@ -63,12 +63,12 @@ impl Roll {
             .is_some_and(|kept| kept.data == data)
     }
 
-    /// Drops all a node said.
+    /// Drops all messages of a node.
     pub fn forget(&mut self, node: &Did) {
         self.retain(|(author, _), _| author != node);
     }
 
-    /// Drops what was heard before `since_ms`.
+    /// Drops messages received before `since_ms`.
     pub fn expire(&mut self, since_ms: u64) {
         self.retain(|_, heard_ms| heard_ms >= since_ms);
     }
@@ -101,7 +101,7 @@ impl Roll {
     }
 }
 
-/// The entries of a reply, each with its age in milliseconds, up to the first that makes no sense.
+/// The entries of a reply, each with its age in milliseconds. Stops at the first malformed one.
 pub fn decode(mut reply: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
     std::iter::from_fn(move || {
         let (age, rest) = reply.split_first_chunk::<8>()?;

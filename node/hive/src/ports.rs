@@ -1,4 +1,4 @@
-//! What the hive needs of the network and of a twin's mind, as small traits.
+//! Small traits through which the hive uses the network and the task suite.
 
 use std::sync::Arc;
 
@@ -25,15 +25,15 @@ pub trait Gossip: Send + Sync {
     /// [`NetworkError`] where the message could not be handed over.
     async fn publish(&self, topic: Topic, data: Vec<u8>) -> Result<(), NetworkError>;
 
-    /// Hands a signed election message to one member alone, which takes it as if it had come by gossip.
-    /// That the member is slow is not an error.
+    /// Sends a signed election message to a single member, which handles it like gossip. A slow member is not
+    /// an error.
     ///
     /// # Errors
-    /// [`NetworkError`] where there is no way to the member.
+    /// [`NetworkError`] if the member is unreachable.
     async fn tell(&self, member: &Did, data: Vec<u8>) -> Result<(), NetworkError>;
 
-    /// `peer` did what no honest node does, such as announcing a revision that is not sound. For the
-    /// network to act on; returns at once.
+    /// Reports that `peer` did something no honest node does, such as announcing an invalid revision. The
+    /// network decides how to react. Returns at once.
     fn misbehaved(&self, peer: &str, reason: &str) {
         tracing::warn!(peer, reason, "a peer misbehaved");
     }
@@ -51,17 +51,17 @@ pub trait Content: Send + Sync {
     /// The block of `cid`, from here or from the swarm; `providers` are peer ids to ask first.
     ///
     /// # Errors
-    /// [`FetchError`] where no one has it in time, or all `providers` have something too large.
+    /// [`FetchError`] if no peer delivers it in time, or all `providers` offer an oversized block.
     async fn get(&self, cid: &Cid, providers: &[String]) -> Result<Vec<u8>, FetchError>;
 
-    /// The block of `cid` as it lies here; nobody else is asked.
+    /// The block of `cid` from local storage; no peer is asked.
     ///
     /// # Errors
     /// [`NetworkError`] where it is not here, or damaged.
     async fn held(&self, cid: &Cid) -> Result<Vec<u8>, NetworkError>;
 }
 
-/// Runs a suite of tasks under two playbooks, in a sandbox that reads only.
+/// Runs a suite of tasks under two playbooks, in a read-only sandbox.
 #[async_trait]
 pub trait Evaluate: Send + Sync {
     /// How `current` and `candidate` do on the same tasks.
@@ -75,7 +75,7 @@ pub trait Evaluate: Send + Sync {
     ) -> Result<Report, EvaluateError>;
 }
 
-/// The network said no.
+/// A network operation failed.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct NetworkError(pub String);
@@ -83,10 +83,10 @@ pub struct NetworkError(pub String);
 /// Why there is no block.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
-    /// Whoever was said to have it has something larger than the network carries.
+    /// The providers offer a block above the network's size limit.
     #[error("{0} bytes in one block")]
     TooLarge(usize),
-    /// It is not to be had now.
+    /// The block is currently unavailable.
     #[error(transparent)]
     Network(#[from] NetworkError),
 }

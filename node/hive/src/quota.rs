@@ -1,6 +1,6 @@
 //! How much each member may add to the history in an hour. Sans-IO.
 //!
-//! What is merged stays on every node for good, so gates that look at one artifact at a time do not keep
+//! Merged artifacts stay on every node permanently, so gates that check one artifact at a time cannot keep
 //! one member from filling all disks.
 
 use std::collections::BTreeMap;
@@ -9,24 +9,24 @@ use pagi_messages::Did;
 
 /// Bytes of artifacts a node may add in an hour: more than a hundred common lessons.
 pub const BYTES_PER_HOUR: u64 = 256 * 1024;
-/// After so long a node may add as much again, milliseconds.
+/// Time in which a node's budget refills completely, in milliseconds.
 pub const HOUR_MS: u64 = 3_600_000;
 
 /// What nodes have added lately.
 #[derive(Clone, Debug, Default)]
 pub struct Allowance {
-    /// Bytes that are not worn off yet, and when that was worked out.
+    /// Per node: the bytes still counted against its budget, and when that was calculated.
     spent: BTreeMap<Did, (u64, u64)>,
 }
 
-/// What is left of `spent` bytes at `now_ms`.
+/// How many of the `spent` bytes still count at `now_ms`.
 fn left((spent, at_ms): (u64, u64), now_ms: u64) -> u64 {
     let passed = now_ms.saturating_sub(at_ms);
     spent.saturating_sub(BYTES_PER_HOUR.saturating_mul(passed) / HOUR_MS)
 }
 
 impl Allowance {
-    /// Whether one of `nodes` may add so many bytes at `now_ms`; that one has spent them then.
+    /// Charges `bytes` to the first of `nodes` that has enough budget at `now_ms`. Returns whether one had.
     pub fn take<'a>(
         &mut self,
         nodes: impl IntoIterator<Item = &'a Did>,
@@ -46,15 +46,15 @@ impl Allowance {
         false
     }
 
-    /// Whether `node` has something left at `now_ms`.
+    /// Whether `node` has any budget left at `now_ms`.
     #[must_use]
     pub fn has_left(&self, node: &Did, now_ms: u64) -> bool {
         let spent = self.spent.get(node);
         spent.is_none_or(|spent| left(*spent, now_ms) < BYTES_PER_HOUR)
     }
 
-    /// Whether `node` may add what cannot be had in parts: it may where it has something left, and waits
-    /// the longer afterwards.
+    /// Charges `bytes` that cannot be split to `node`, if it has any budget left, and returns whether it had.
+    /// This may overdraw the budget; the node then waits longer.
     pub fn owe(&mut self, node: &Did, bytes: usize, now_ms: u64) -> bool {
         if !self.has_left(node, now_ms) {
             return false;

@@ -1,4 +1,4 @@
-//! A person's hand on the playbook: reviews and reverts.
+//! Manual control of the playbook: reviews and reverts.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -15,7 +15,7 @@ use crate::{Hive, HiveError, difference::changes};
 
 /// Longest reason, in characters.
 const MAX_REASON: usize = 400;
-/// Revisions searched for what is to be taken back.
+/// Maximum number of revisions searched for artifacts to revert.
 const SEARCHED: usize = 100_000;
 
 /// An artifact and, until it is merged, what it would change of the adopted playbook.
@@ -37,7 +37,7 @@ pub fn with_changes(state: &Arc<State>, record: ArtifactRecord) -> Result<Artifa
     Ok(view)
 }
 
-/// An artifact with what its record does not tell: that another node judges it, or that it was taken back.
+/// Adds to an artifact's view what its record lacks: that another node judges it, or that it was reverted.
 pub fn placed(hive: &Hive, store: &Store, mut view: ArtifactView) -> ArtifactView {
     if view.status == ArtifactStatus::Pending {
         let judge = other_mo(hive);
@@ -54,7 +54,7 @@ pub fn placed(hive: &Hive, store: &Store, mut view: ArtifactView) -> ArtifactVie
     view
 }
 
-/// What a rejection here of what was offered already leaves to others.
+/// A note for the user who rejects an already offered artifact: only the MO can reject it for the swarm.
 pub fn left_to_others(hive: &Hive) -> Option<String> {
     let mo = other_mo(hive)?;
     Some(format!(
@@ -69,7 +69,7 @@ fn other_mo(hive: &Hive) -> Option<Did> {
     (mo != *hive.did()).then_some(mo)
 }
 
-/// Why an artifact was made, in the words of whoever made it.
+/// Why an artifact was made, in its author's words.
 pub fn reason_of(store: &Store, cid: &Cid) -> String {
     let record = store.get_artifact(&cid.to_string()).ok().flatten();
     let artifact = record.and_then(|record| block::open::<Artifact>(cid, &record.bytes).ok());
@@ -111,7 +111,7 @@ pub async fn review(hive: &Hive, cid: &str, verdict: Result<(), String>) -> Resu
     }
 }
 
-/// Takes back artifacts, all artifacts of revisions, or all that came after a revision.
+/// Reverts artifacts, all artifacts of given revisions, or everything merged after a revision.
 ///
 /// # Errors
 /// [`ApiError::OrchestratorOnly`] where this node is not the MO, [`ApiError::NotFound`] for a CID that is
@@ -157,7 +157,7 @@ pub async fn revert(hive: &Hive, request: RevertPlaybook) -> Result<Cid, ApiErro
         .map_err(ApiError::from)
 }
 
-/// What came after `then`; nothing where the same lessons are in effect as were then.
+/// The artifacts merged after `then`. Empty if the same lessons are in effect now as then.
 fn since(then: &State, now: &State, merged: &[&Merged]) -> BTreeSet<Cid> {
     let in_effect = |state: &State, cid: &Cid| state.applied(cid) && !state.is_reverted(cid);
     let mut lessons = merged.iter().filter(|one| !one.delta.only_reverts());
@@ -168,8 +168,8 @@ fn since(then: &State, now: &State, merged: &[&Merged]) -> BTreeSet<Cid> {
     all.filter(|artifact| !then.applied(artifact)).collect()
 }
 
-/// What of `wanted` a revert has to name. What a person reverted already is named again where the revert that
-/// did it is taken back too: it would come back otherwise.
+/// The artifacts of `wanted` that a revert must list. One that a person already reverted is listed again if
+/// that revert is being reverted too, since it would otherwise come back.
 fn still_to_revert(mut wanted: BTreeSet<Cid>, now: &State, merged: &[&Merged]) -> BTreeSet<Cid> {
     let undone = merged.iter().filter(|one| wanted.contains(&one.artifact));
     let loosened: BTreeSet<Cid> = undone
@@ -215,7 +215,7 @@ pub fn summary(revision: &Revision, reason: impl Fn(&Cid) -> String) -> String {
             continue;
         };
         let name = first.to_string();
-        // They all begin alike.
+        // All CIDs share a prefix, so show the end.
         let end: String = name.chars().skip(name.len().saturating_sub(6)).collect();
         let more = match others.len() {
             0 => String::new(),

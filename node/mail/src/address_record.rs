@@ -1,4 +1,4 @@
-//! Says in the swarm's DHT where this node and its twins are, and looks up where others are.
+//! Announces the location of this node and its twins in the swarm's DHT, and looks up others.
 
 use std::{
     collections::BTreeMap,
@@ -10,18 +10,18 @@ use pagi_messages::{Did, SigningIdentity};
 use pagi_swarm::{Swarm, SwarmError};
 use pagi_twin::Mind;
 
-/// How often it is said: records hold for a day, but whoever keeps them may go.
+/// Interval between announcements. Records are valid for a day, but the peers that store them may leave.
 const AGAIN: Duration = Duration::from_secs(30 * 60);
-/// How soon after a failure; a lone node has nobody to tell.
+/// Retry delay after a failed announcement, as when the node has no peers.
 const SOON: Duration = Duration::from_secs(30);
-/// Time for a search.
+/// Timeout for a DHT lookup.
 const SEARCH_TIME: Duration = Duration::from_secs(5);
-/// Time to connect with what was found.
+/// Timeout for dialling the node that a lookup found.
 const DIAL_TIME: Duration = Duration::from_secs(10);
-/// How long something found out about a DID is relied upon.
+/// How long a result for a DID is cached.
 const LATELY: Duration = Duration::from_secs(10);
 
-/// What was found out about DIDs a moment ago, so that many messages for one recipient need one search.
+/// A short-lived cache by DID, so that many messages for one recipient need only one lookup.
 pub struct Lately<T>(Mutex<BTreeMap<Did, (Instant, T)>>);
 
 impl<T> Default for Lately<T> {
@@ -31,14 +31,14 @@ impl<T> Default for Lately<T> {
 }
 
 impl<T: Clone> Lately<T> {
-    /// What was found out about `did`, where that was a moment before `now`.
+    /// The cached value for `did`, unless it has expired at `now`.
     pub fn of(&self, did: &Did, now: Instant) -> Option<T> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (at, found) = known.get(did)?;
         (now.saturating_duration_since(*at) < LATELY).then(|| found.clone())
     }
 
-    /// Notes what was found out about `did` at `now`.
+    /// Caches `found` for `did` at `now`.
     pub fn note(&self, did: &Did, found: T, now: Instant) {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         known.retain(|_, (at, _)| now.saturating_duration_since(*at) < LATELY);
@@ -46,7 +46,7 @@ impl<T: Clone> Lately<T> {
     }
 }
 
-/// Says it, again and again.
+/// Periodically announces the location of this node and its active twins.
 pub async fn announce(swarm: Swarm, node: SigningIdentity, mind: Mind) {
     loop {
         let mut identities = vec![node.clone()];
@@ -74,11 +74,11 @@ pub async fn announce(swarm: Swarm, node: SigningIdentity, mind: Mind) {
     }
 }
 
-/// The node where a DID is by its own word, connected with if that can be done.
+/// Looks up the node that a DID's own record names, and tries to connect to it.
 pub async fn node_of(swarm: &Swarm, did: &Did) -> Option<Did> {
     let found = swarm.resolve(did, SEARCH_TIME).await.ok()??;
     let node = Did::from_peer_id(&found.peer_id).ok()?;
-    // One that sleeps answers at none of its addresses.
+    // An offline node answers at none of its addresses.
     let dial = swarm.dial_peer(&found.peer_id, &found.addrs);
     let reached = tokio::time::timeout(DIAL_TIME, dial).await;
     if !reached.is_ok_and(|reached| reached.is_ok()) {

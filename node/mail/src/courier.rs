@@ -1,10 +1,10 @@
-//! The courier of private messages: to other nodes over the swarm, to a URL over HTTP; and the way in
-//! for what other nodes bring.
+//! Sends private messages to other nodes over the swarm or to a URL over HTTP, and receives them from other
+//! nodes.
 //!
-//! Over the swarm a message goes as [`Request::Message`]; the reply is a [`Reply`] as JSON, given once the
-//! message is in store. That it is, the recipient says and signs: a node that only claims to have the
-//! recipient can neither take a message away nor have it given up. Where the recipient is away, the message is
-//! left in all its mailboxes. A key may have taken the place of the one written to; then both are looked for.
+//! Over the swarm a message is sent as [`Request::Message`]. The reply is a [`Reply`] as JSON, sent once the
+//! message is stored. The recipient signs the receipt, so a node that only claims to host the recipient can
+//! neither fake a delivery nor make the sender give up. If the recipient is offline, the message is left in all
+//! its mailboxes. If the recipient's key was rotated, both the old and the new DID are looked up.
 
 use std::{
     sync::Arc,
@@ -37,34 +37,34 @@ use crate::{
 
 /// How long one delivery may take.
 pub(crate) const DELIVERY_TIME: Duration = Duration::from_secs(10);
-/// Nodes asked that all say a twin lives there. There should be one.
+/// Maximum number of nodes tried that claim to host a twin. Normally there is only one.
 const MAX_NODES: usize = 16;
-/// Peers asked where the mail of a DID goes.
+/// Maximum number of peers asked for the mailboxes of a DID.
 const MAX_ASKED: usize = 32;
-/// How long they may take.
+/// Timeout for asking a peer for the mailboxes of a DID.
 const ASK_TIME: Duration = Duration::from_secs(5);
 /// How long a letter may wait for its owner, seconds.
 const LETTER_LIFE_S: u64 = 30 * 24 * 3600;
-/// A node that fails sooner than this costs nobody's time, and is asked again at once.
+/// A node that fails faster than this delays nobody, so it is retried without a pause.
 pub const SOON: Duration = Duration::from_secs(3);
 
-/// What a node says to a message it was brought.
+/// A node's reply to a delivered message.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "status", rename_all = "snake_case")]
 enum Reply {
-    /// The recipient says what became of it: it is in store, or will never be taken.
+    /// The recipient's receipt: the message is stored, or refused permanently.
     Settled { receipt: Box<Signed<Receipt>> },
     /// A keeper's answer, packed for the sender.
     Answered { packed: String },
     /// No recipient lives here.
     UnknownRecipient,
-    /// It is not taken, but no recipient says so.
+    /// The message is refused, without a receipt from the recipient.
     Refused { reason: String },
-    /// It is not taken now.
+    /// The message is refused for now.
     Later { reason: String },
 }
 
-/// Who is known to have which twins.
+/// Knows which nodes host which twins.
 pub trait Directory: Send + Sync {
     /// The nodes that announce a twin with one of these DIDs.
     fn nodes_of(&self, twins: &[Did]) -> Vec<Did>;
@@ -84,11 +84,11 @@ pub struct SwarmCourier {
     http: Http,
     web_dids: WebDids,
     keeper: Arc<MailboxServer>,
-    /// The nodes of recipients by the DHT.
+    /// Cache of the recipients' nodes found in the DHT.
     found_nodes: Lately<Vec<Did>>,
     /// The boxes of recipients.
     found_boxes: Lately<Vec<Mailbox>>,
-    /// Nodes that were waited for in vain.
+    /// Nodes that recently timed out.
     silent: Lately<()>,
 }
 
@@ -112,7 +112,7 @@ impl SwarmCourier {
         }
     }
 
-    /// Brings a message to a node, and gives what it says.
+    /// Sends a message to a node and returns its reply.
     async fn bring(&self, node: &Did, packed: &str, time: Duration) -> Result<Reply, String> {
         if node == self.keeper.did() {
             return Ok(match self.keeper.handle(packed, node).await {
@@ -130,7 +130,7 @@ impl SwarmCourier {
         serde_json::from_slice(&reply).map_err(|_| format!("the node {node} gave no receipt"))
     }
 
-    /// Brings a message for `to` to a node. Only the word of `to` itself settles the matter.
+    /// Sends a message for `to` to a node. Only a receipt signed by `to` is final.
     async fn over_swarm(&self, node: &Did, to: &Did, packed: &str) -> Result<(), DeliveryError> {
         let start = Instant::now();
         if self.silent.of(node, start).is_some() {
@@ -143,7 +143,7 @@ impl SwarmCourier {
         }
         match reply.map_err(DeliveryError::Later)? {
             Reply::Settled { receipt } => settled(*receipt, to, packed),
-            // It may have moved, or another node announced it falsely: its own may come back.
+            // The twin may have moved, or this peer announced it falsely. Its real node may come back.
             Reply::UnknownRecipient | Reply::Answered { .. } => Err(DeliveryError::Later(format!(
                 "the node {node} does not know the twin"
             ))),
@@ -153,7 +153,7 @@ impl SwarmCourier {
         }
     }
 
-    /// Says something to a keeper that it answers to the sender; gives the packed answer.
+    /// Sends a request to a keeper and returns the packed answer.
     ///
     /// # Errors
     /// What went wrong.
@@ -170,7 +170,7 @@ impl SwarmCourier {
         }
     }
 
-    /// The boxes of `to`, known by these `names`, by its own signed word; one with each keeper.
+    /// The mailboxes of `to` under any of these `names`, according to its signed leases; one per keeper.
     async fn boxes(&self, to: &Did, names: &[Did]) -> Vec<Mailbox> {
         if let Some(boxes) = self.found_boxes.of(to, Instant::now()) {
             return boxes;
@@ -211,8 +211,8 @@ impl SwarmCourier {
         boxes
     }
 
-    /// Leaves a message in every box of its recipient, for a keeper may be lost; gives where it is, if
-    /// anywhere. Boxes that were not found are missing as much as those that did not take it.
+    /// Leaves a message in every box of its recipient, because a keeper may be lost. Returns where it is held, if
+    /// anywhere. A box that was not found counts as missed, like one that refused the message.
     async fn leave(&self, to: &Did, names: &[Did], packed: &str) -> Option<Delivered> {
         let boxes = self.boxes(to, names).await;
         let left = boxes.iter().map(|mailbox| self.leave_in(mailbox, packed));
@@ -226,7 +226,7 @@ impl SwarmCourier {
         })
     }
 
-    /// Whether a box holds a message now.
+    /// Leaves a message in one box. Returns whether that succeeded.
     async fn leave_in(&self, mailbox: &Mailbox, packed: &str) -> bool {
         let keeper = &mailbox.keeper;
         let now = now_ms() / 1000;
@@ -270,7 +270,7 @@ impl SwarmCourier {
         nodes
     }
 
-    /// The nodes where `to` is, known by these `names`: where none announces it, the DHT is asked.
+    /// The nodes that host `to` under any of these `names`. Falls back to the DHT if no node announces it.
     async fn nodes(&self, to: &Did, names: &[Did]) -> Vec<Did> {
         let nodes = self.announcing(names);
         if !nodes.is_empty() {
@@ -290,8 +290,8 @@ impl SwarmCourier {
 
     /// Brings a message to every one of the `nodes` where its recipient may be.
     async fn hand_over(&self, nodes: &[Did], to: &Did, packed: &str) -> Result<(), DeliveryError> {
-        // None that only claims to have the twin can keep the message from the one that does, and only
-        // that one can read it.
+        // Try all: a node that only claims to host the twin then cannot keep the message from the real one, and
+        // only the real one can read it.
         let tried = nodes.iter().map(|node| self.over_swarm(node, to, packed));
         let outcomes = futures::future::join_all(tried).await;
         let mut failure = None;
@@ -308,8 +308,7 @@ impl SwarmCourier {
     }
 }
 
-/// The DID written to and the one that took its place, where one did: a node announces its twins by their
-/// present keys alone.
+/// The DID `to` and its successor, if its key was rotated. A node announces its twins only by their current keys.
 fn names(store: &Store, to: &Did) -> Vec<Did> {
     let mut names = vec![to.clone()];
     match current_did(store, to) {
@@ -320,7 +319,7 @@ fn names(store: &Store, to: &Did) -> Vec<Did> {
     names
 }
 
-/// What the recipient's receipt says of the message, where it is the recipient's.
+/// Checks that a receipt is the recipient's, and converts it to a delivery result.
 pub(crate) fn settled(
     receipt: Signed<Receipt>,
     to: &Did,
@@ -333,7 +332,7 @@ pub(crate) fn settled(
     }
 }
 
-/// What a keeper says, as a reply.
+/// Converts a keeper's response to a reply.
 fn kept(handled: Handled) -> Reply {
     match handled {
         Handled::Done(receipt) => Reply::Settled { receipt },
@@ -404,7 +403,7 @@ impl Courier for SwarmCourier {
             Err(DeliveryError::Never(why)) => return Err(DeliveryError::Never(why)),
             Err(failure) => failure,
         };
-        // The boxes of this node are the only ones that it need not ask for.
+        // This node's own boxes are the only ones it can find without asking peers.
         for owner in names {
             if self.keeper.lease_of(&owner).await.is_none() {
                 continue;
@@ -422,7 +421,7 @@ impl Courier for SwarmCourier {
     }
 }
 
-/// Takes a message in that a node brought.
+/// Handles a message delivered by another node.
 pub async fn answer(mind: &Mind, keeper: &MailboxServer, request: InboundRequest) {
     let refused = |reason: &str| Reply::Refused {
         reason: reason.to_owned(),

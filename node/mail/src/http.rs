@@ -1,5 +1,4 @@
-//! Delivery to a URL. What may be posted to is ruled by `[egress]`, for the name in a URL and for every
-//! address that it stands for.
+//! Delivery to a URL. The `[egress]` rules apply to the URL's host name and to every address it resolves to.
 
 use pagi_didcomm::media_type;
 use pagi_egress::{Outbound, WebError};
@@ -11,10 +10,10 @@ use serde_json::Value;
 
 use crate::courier::{DELIVERY_TIME, settled};
 
-/// Longest answer that is looked at, bytes.
+/// Maximum size of a response body, in bytes.
 const MAX_ANSWER: usize = 64 * 1024;
 
-/// An HTTP client that keeps to the rules.
+/// An HTTP client that obeys the egress rules.
 pub struct Http {
     web: Outbound,
     egress: Egress,
@@ -44,8 +43,8 @@ impl Http {
         let Some(answer) = self.post(&receiving(url), packed).await? else {
             return Ok(());
         };
-        // Another program's word is taken, for the user named the address; a receipt that is
-        // there must be the recipient's.
+        // A success without a receipt is trusted, because the user chose the address. If there is a receipt, it
+        // must be the recipient's.
         let said: Value = serde_json::from_slice(&read(answer).await).unwrap_or_default();
         match said.get("proof").filter(|proof| !proof.is_null()) {
             None => Ok(()),
@@ -55,7 +54,8 @@ impl Http {
         }
     }
 
-    /// Posts a message to exactly this URL. Gives the answer, or `None` where an earlier try arrived.
+    /// Posts a message to exactly this URL. Returns the response, or `None` if an earlier attempt already
+    /// arrived.
     pub(crate) async fn post(
         &self,
         url: &str,
@@ -114,7 +114,7 @@ fn successful(url: &str, answer: Response) -> Result<Response, DeliveryError> {
     })
 }
 
-/// An answer's body, and nothing of one that is longer than a receipt or a DID document can be.
+/// The response body; empty if it is longer than any receipt or DID document.
 async fn read(answer: Response) -> Vec<u8> {
     let body = pagi_egress::read(answer, MAX_ANSWER).await;
     body.unwrap_or_default()

@@ -1,8 +1,8 @@
-//! The way of private messages between nodes.
+//! Transport of private messages between nodes.
 //!
-//! What twins write and read is in `pagi_twin::messaging`. [`SwarmCourier`] brings packed messages to other
-//! nodes; where a recipient is away, a [`MailboxServer`] keeps them, and its [`MailboxClient`] fetches them
-//! later. An [`address_record`] in the DHT says where a twin is.
+//! The messages that twins write and read are in `pagi_twin::messaging`. [`SwarmCourier`] delivers packed
+//! messages to other nodes. If a recipient is offline, a [`MailboxServer`] keeps them, and the recipient's
+//! [`MailboxClient`] fetches them later. An [`address_record`] in the DHT says where a twin is.
 
 pub mod address_record;
 mod courier;

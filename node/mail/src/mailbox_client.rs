@@ -1,5 +1,5 @@
-//! The node as an owner of boxes elsewhere: it leases them for its twins while it is awake, and gets
-//! what came while it was not.
+//! The client side of mailboxes. While the node is online, it leases boxes for its twins on other nodes (keepers)
+//! and fetches the mail that arrived while it was offline.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -22,36 +22,36 @@ use uuid::Uuid;
 
 use crate::courier::{SOON, SwarmCourier};
 
-/// Boxes that each key is to have with keepers that do their work.
+/// Target number of boxes with working keepers for each key.
 pub const BOXES: usize = 2;
-/// Keys of a twin, the newest first, for which boxes are leased: some still write to the one before.
+/// Number of a twin's newest keys that get boxes. Some senders still write to the previous key.
 const LEASED_KEYS: usize = 2;
-/// How long a lease is for, milliseconds: a letter that is written after thirty days of sleep may wait for
-/// nearly thirty more. Keepers allow sixty days, by clocks that may differ from this one.
+/// Duration of a lease, in milliseconds. A letter written after the node has been offline for thirty days can
+/// wait nearly thirty more. Keepers allow sixty days, but their clocks may differ from this one.
 const LEASE_MS: u64 = 59 * 24 * 3_600_000;
-/// How often a lease is asked for anew.
+/// Interval between lease renewals.
 const RENEWAL: Duration = Duration::from_secs(24 * 3600);
-/// A keeper that fails for so long counts no more, and another is looked for.
+/// How long a keeper may keep failing before a replacement is sought.
 const GONE: Duration = Duration::from_secs(2 * 3600);
-/// How often boxes are looked into.
+/// Interval between polls of the boxes.
 const PERIOD: Duration = Duration::from_secs(20);
 /// How long a keeper may take to answer.
 const TIME: Duration = Duration::from_secs(15);
-/// How long one box may take, however many letters its keeper says there are: the others wait for it until
-/// they are looked into again. What is left comes then.
+/// Timeout for emptying one box, however many letters its keeper reports, because the next poll of all boxes
+/// waits for it. That poll fetches the rest.
 const BOX_TIME: Duration = Duration::from_secs(30);
-/// Letters asked for at a time.
+/// Number of letters fetched per request.
 const AT_A_TIME: usize = 20;
-/// Peers asked at a time whether they keep mail.
+/// Maximum number of peers asked at once whether they keep mail.
 const MAX_ASKED: usize = 16;
-/// How long a peer that keeps none is not asked again while it stays connected.
+/// Time before a peer that keeps no mail is asked again, if it stays connected.
 const NOT_AGAIN: Duration = Duration::from_secs(300);
-/// How long one is not asked again that was waited for in vain.
+/// Time before a peer that timed out is asked again.
 const NOT_NOW: Duration = Duration::from_secs(30);
 
-/// Peers that said they keep no mail or were waited for in vain, and until when they are not asked.
+/// Peers that keep no mail or timed out, and when they may be asked again.
 type Declined = HashMap<String, Instant>;
-/// How keepers do, by owner and keeper of each box.
+/// The keeper's record for each box, by owner and keeper.
 type Boxes = BTreeMap<(Did, Did), Conduct>;
 
 /// What a keeper did with a box since this node started.
@@ -59,25 +59,25 @@ type Boxes = BTreeMap<(Did, Did), Conduct>;
 struct Conduct {
     /// When it last leased the box.
     leased: Option<Instant>,
-    /// Since when it fails, and when it last did.
+    /// Times of the first and the latest of its consecutive failures.
     failing: Option<(Instant, Instant)>,
 }
 
 impl Conduct {
-    /// Notes whether it did what it was asked.
+    /// Records a success or a failure.
     fn note(&mut self, well: bool, now: Instant) {
         let since = self.failing.map_or(now, |(since, _)| since);
         self.failing = (!well).then_some((since, now));
     }
 
-    /// Whether the lease is to be asked for: once a day, and at each start, for the keeper may have lost it.
+    /// Whether to renew the lease: once a day, and at each start, because the keeper may have lost it.
     fn is_to_renew(&self, now: Instant) -> bool {
         self.leased
             .is_none_or(|at| now.saturating_duration_since(at) >= RENEWAL)
     }
 
-    /// Whether it is left alone for now: the longer it fails, the more rarely it is asked. The box is not
-    /// given up, for there may be letters in it.
+    /// Whether the keeper is in backoff, which grows the longer it fails. The box is not abandoned, because it
+    /// may hold letters.
     fn rests(&self, now: Instant) -> bool {
         self.failing.is_some_and(|(since, last)| {
             let pause = last.saturating_duration_since(since) / 4;
@@ -85,7 +85,7 @@ impl Conduct {
         })
     }
 
-    /// Whether another keeper is to be found.
+    /// Whether the keeper has failed long enough to need a replacement.
     fn is_gone(&self, now: Instant) -> bool {
         self.failing
             .is_some_and(|(since, _)| now.saturating_duration_since(since) >= GONE)
@@ -96,15 +96,15 @@ impl Conduct {
 pub struct MailboxClient {
     /// The twins whose mail it is.
     pub mind: Mind,
-    /// The way to the keepers.
+    /// The network connection to the keepers.
     pub swarm: Swarm,
     /// Where leases are kept.
     pub store: Store,
-    /// Brings what is said to keepers.
+    /// Sends messages to keepers.
     pub post: Arc<SwarmCourier>,
-    /// Keepers to use; those that offer it among the peers where there are none.
+    /// The keepers to use. If empty, peers that offer to keep mail are used.
     pub keepers: Vec<Did>,
-    /// Told when a peer turns up.
+    /// Notified when a peer connects.
     pub wake: Notify,
 }
 
@@ -132,8 +132,8 @@ impl MailboxClient {
         }
     }
 
-    /// The twins' keys, those in force and all before them, for mail that went to an old DID; and whether
-    /// boxes are leased for each.
+    /// The twins' current and earlier keys (for mail sent to an old DID), each with whether to lease boxes for
+    /// it.
     fn owners(&self) -> Vec<(SigningIdentity, bool)> {
         let keys = self.mind.keys();
         let twins = self.store.list_twins().unwrap_or_default();
@@ -160,8 +160,8 @@ impl MailboxClient {
             .collect()
     }
 
-    /// Looks into every box there is, all at once, so that a keeper that does not answer holds up no
-    /// mail but its own; gives how each keeper does.
+    /// Polls all boxes concurrently, so that an unresponsive keeper delays only its own mail. Returns the updated
+    /// record of each keeper.
     async fn look(&self, owners: &[(SigningIdentity, bool)], boxes: &Boxes) -> Boxes {
         let mut visits = Vec::new();
         for (owner, leases) in owners {
@@ -175,7 +175,7 @@ impl MailboxClient {
         visited.into_iter().collect()
     }
 
-    /// Empties one box, and has its lease renewed where it is time.
+    /// Empties one box, and renews its lease if that is due.
     async fn visit(
         &self,
         owner: &SigningIdentity,
@@ -194,7 +194,7 @@ impl MailboxClient {
                 conduct.leased = Some(Instant::now());
             }
         }
-        // One that leases no boxes any more gives out what it has.
+        // A keeper that no longer leases boxes still delivers the letters it has.
         let collected = within(BOX_TIME, self.collect(owner, keeper)).await;
         let outcome = outcome.and(collected);
         if let Err(why) = &outcome {
@@ -210,7 +210,7 @@ impl MailboxClient {
         peers.iter().any(|peer| peer.peer_id == peer_id)
     }
 
-    /// Leases more boxes for `owner` where too few keepers do their work.
+    /// Leases more boxes for `owner` if it has too few working keepers.
     async fn find_keepers(
         &self,
         owner: &SigningIdentity,
@@ -241,7 +241,7 @@ impl MailboxClient {
                 }
                 Err(why) => {
                     tracing::debug!(keeper = %name.1, why, "no box was leased");
-                    // It would hold up every key, and the look into the boxes there are.
+                    // A slow keeper would delay every key, and the polling of existing boxes.
                     if asked.elapsed() > SOON {
                         let until = Instant::now() + NOT_NOW;
                         declined.extend(name.1.peer_id().map(|peer| (peer, until)));
@@ -251,7 +251,7 @@ impl MailboxClient {
         }
     }
 
-    /// Who may be asked for a box. In a large swarm most keep no mail: each is asked once in a while.
+    /// The nodes to ask for a box. In a large swarm most keep no mail, so each is asked only occasionally.
     async fn candidates(&self, declined: &mut Declined) -> Vec<Did> {
         if !self.keepers.is_empty() {
             let mut keepers = self.keepers.clone();
@@ -276,9 +276,9 @@ impl MailboxClient {
             match offer {
                 Ok(answer) if answer == b"yes" => keepers.extend(Did::from_peer_id(&peer).ok()),
                 Ok(_) => drop(declined.insert(peer, Instant::now() + NOT_AGAIN)),
-                // It would hold up every key.
+                // A slow peer would delay every key.
                 Err(SwarmError::Timeout) => drop(declined.insert(peer, Instant::now() + NOT_NOW)),
-                // It said nothing: perhaps it does not know this node for a member yet.
+                // No answer: the peer may not know yet that this node is a member.
                 Err(_) => {}
             }
         }
@@ -311,9 +311,9 @@ impl MailboxClient {
         }
     }
 
-    /// Empties a box: what is in store here is said to have arrived. So is what finds no room or comes
-    /// before its time, where it keeps others from being reached: its sender keeps it until the recipient
-    /// itself says that it has it.
+    /// Empties a box, acknowledging each letter once it is stored here. Letters that find no room or arrive too
+    /// early are also acknowledged if they block other letters. That is safe: the sender keeps a letter until the
+    /// recipient itself confirms it.
     async fn collect(&self, owner: &SigningIdentity, keeper: &Did) -> Result<(), String> {
         loop {
             let step = Pickup::DeliveryRequest { limit: AT_A_TIME };
@@ -333,7 +333,7 @@ impl MailboxClient {
                     Err(error) if error.is_passing() => {
                         tracing::debug!(%error, "a letter stays in its box");
                     }
-                    // What can never be taken is not worth keeping.
+                    // Also acknowledge letters that can never be accepted.
                     _ => ids.push(id),
                 }
             }
@@ -351,7 +351,7 @@ impl MailboxClient {
         }
     }
 
-    /// Says one thing to a keeper, and gives its answer.
+    /// Sends one request to a keeper and returns its answer.
     async fn say(
         &self,
         owner: &SigningIdentity,
@@ -378,7 +378,7 @@ impl MailboxClient {
     }
 }
 
-/// Does something to its end, also where nobody waits for it any more.
+/// Runs `work` to completion, even if the caller is cancelled.
 async fn whole<T: Send + 'static>(
     work: impl Future<Output = T> + Send + 'static,
 ) -> Result<T, String> {
@@ -386,7 +386,7 @@ async fn whole<T: Send + 'static>(
     done.map_err(|error| error.to_string())
 }
 
-/// Does something for so long at the most.
+/// Runs `work` with a timeout.
 async fn within(
     time: Duration,
     work: impl Future<Output = Result<(), String>>,

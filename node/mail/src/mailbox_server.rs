@@ -1,8 +1,8 @@
-//! The node as a keeper of letters for twins that are away.
+//! The server side of mailboxes: keeps letters for twins that are offline.
 //!
-//! What is decided is decided by [`pagi_mailbox::Mailroom`]; here it is made durable, and only then
-//! answered. Letters are sealed for their owners: the node knows whose they are and how long. One that
-//! keeps mail no longer takes nothing in, and gives out what it has.
+//! [`pagi_mailbox::Mailroom`] makes the decisions; this module stores them before it answers. Letters are
+//! encrypted for their owners, so the node knows only the owner and the length. A node that no longer offers
+//! mailboxes accepts nothing new, but still delivers the letters it has.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub const MAX_TO_KEEPER: usize = 512 * 1024;
 const MAX_DELIVERY: usize = 256 * 1024;
 /// Most letters in one delivery.
 const MAX_LETTERS: usize = 50;
-/// How often what is over is cleared away.
+/// Interval between sweeps of expired letters and boxes.
 const SWEEP_PERIOD: Duration = Duration::from_secs(600);
 
 /// A letter as it is stored.
@@ -55,7 +55,7 @@ fn leased(value: Value) -> Result<Leased, serde_json::Error> {
     Ok(Leased { lease, by })
 }
 
-/// What a keeper says to a message for it.
+/// A keeper's response to a message addressed to it.
 pub enum Handled {
     /// It is done.
     Done(Box<Signed<Receipt>>),
@@ -131,7 +131,7 @@ impl MailboxServer {
         &self.store
     }
 
-    /// Makes a change durable and takes it over.
+    /// Stores a change, then applies it to the mailroom.
     async fn commit(
         &self,
         room: &mut Mailroom,
@@ -170,8 +170,8 @@ impl MailboxServer {
         Ok(())
     }
 
-    /// Handles a packed message that the node `by` brought, if it is for this node and no twin of it;
-    /// `None` where it is not.
+    /// Handles a packed message delivered by the node `by`. Returns `None` unless the message is addressed to
+    /// this node itself, rather than to one of its twins.
     pub async fn handle(&self, packed: &str, by: &Did) -> Option<Handled> {
         let me = self.identity.did().as_str();
         if packed.len() > MAX_TO_KEEPER || !recipients(packed).ok()?.iter().any(|to| to == me) {
@@ -246,7 +246,7 @@ impl MailboxServer {
         }
     }
 
-    /// Does what the `owner` of a box asks; an error is what is said in place of an answer.
+    /// Handles a request from the `owner` of a box. An error is the response to send instead of an answer.
     async fn answer(
         &self,
         room: &mut Mailroom,
@@ -340,7 +340,7 @@ impl MailboxServer {
         }
     }
 
-    /// The lease of `owner`, where letters for it are taken in here.
+    /// The lease of `owner`, if this node accepts letters for it.
     pub async fn lease_of(&self, owner: &Did) -> Option<Signed<Lease>> {
         if !self.offers {
             return None;
@@ -371,7 +371,7 @@ impl MailboxServer {
         serde_json::to_vec(&lease).unwrap_or_default()
     }
 
-    /// Clears away what is over, now and then; never returns.
+    /// Periodically removes expired letters and boxes; never returns.
     pub async fn sweep(&self) {
         loop {
             let mut room = self.room.lock().await;

@@ -12,8 +12,8 @@ use tokio::sync::OnceCell;
 
 use crate::http::Http;
 
-/// How long an answer or a failure is used again. Anybody can post messages in a contact's name, and each
-/// must not cost a request.
+/// How long a document or a failure is cached. Anybody can post messages in a contact's name, and that must not
+/// cause a request each time.
 const REMEMBERED: Duration = Duration::from_secs(60);
 /// Most DIDs remembered. Only the user and contacts add to them.
 const MAX_REMEMBERED: usize = 256;

@@ -1,4 +1,4 @@
-//! What members told of admissions and revocations, as it is handed on. Pure.
+//! The log of admittances and revocations that members pass on to each other. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,27 +9,27 @@ use pagi_bootstrap::{
 };
 use pagi_messages::{Did, Signed, content::ContentError};
 
-/// The notices that count: of each use of an invitation, the word it is counted by.
+/// The notices in effect. For each use of an invitation it keeps only the admittance that counts.
 #[derive(Default)]
 pub struct AdmissionLog {
-    /// In the order they were taken; a better word takes the place of the one before.
+    /// In the order of acceptance. A newly accepted admittance replaces the previous one for the same use.
     notices: Vec<Notice>,
     known: BTreeSet<Cid>,
-    /// Where the word on a use of an invitation is among the notices.
+    /// The index in `notices` of the admittance for each (peer, invitation).
     uses: BTreeMap<(Did, Cid), usize>,
     /// The exclusive or of the notices' hashes.
     digest: [u8; 32],
-    /// Who let whom in first.
+    /// The earliest admittance of each peer.
     admittances: BTreeMap<Did, Signed<Admittance>>,
 }
 
 impl AdmissionLog {
-    /// Whether this very notice is in it.
+    /// Whether the log contains the notice with this id.
     pub fn has(&self, id: &Cid) -> bool {
         self.known.contains(id)
     }
 
-    /// Writes down a notice that the gatekeeper took.
+    /// Records a notice that the gatekeeper accepted.
     ///
     /// # Errors
     /// [`ContentError::Encode`] where it has no canonical bytes.
@@ -42,7 +42,7 @@ impl AdmissionLog {
             Notice::Revocation(_) => None,
             Notice::Admittance(signed) => {
                 let body = &signed.body;
-                // What its subject says later is judged by the earliest.
+                // The admitted peer's own notices are checked against its earliest admittance.
                 let first = self
                     .admittances
                     .get(&body.peer)
@@ -70,14 +70,14 @@ impl AdmissionLog {
         Ok(())
     }
 
-    /// Counts a notice into the digest, or out of it.
+    /// Adds a notice to the digest, or removes it (XOR).
     fn count(&mut self, id: &Cid) {
         for (sum, byte) in self.digest.iter_mut().zip(id.hash().digest()) {
             *sum ^= byte;
         }
     }
 
-    /// What all notices come to, whatever their order.
+    /// An order-independent digest of all notices.
     pub fn digest(&self) -> &[u8; 32] {
         &self.digest
     }
@@ -87,8 +87,7 @@ impl AdmissionLog {
         &self.notices
     }
 
-    /// What proves that a node is in: who let it in, and so on up to a founder, a founder's word
-    /// first.
+    /// The proof of a node's membership: the chain of admittances from a founder to it, the founder's first.
     pub fn proof(&self, did: &Did) -> Vec<Signed<Admittance>> {
         let mut proof: Vec<Signed<Admittance>> = Vec::new();
         let mut at = did;

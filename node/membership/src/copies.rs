@@ -1,8 +1,8 @@
 //! Notices when a node's key runs on two machines at once, as after its data directory was copied.
 //!
-//! The two never meet: the network takes each for the other. So each start of a node draws a number and says it to a
-//! few peers again and again. A peer that gets one number, then another, then the first again has met two
-//! processes. A restart does not look like that, for the old number never comes back.
+//! The two never connect to each other, because the network treats them as one node. So each node picks a random
+//! instance id at startup and sends it to a few peers periodically. A peer that receives one id, then another,
+//! then the first again has seen two processes. A restart looks different, because the old id never comes back.
 
 use std::{
     collections::HashMap,
@@ -16,25 +16,25 @@ use pagi_swarm::Swarm;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-/// How often a node says its number.
+/// Interval at which a node sends its instance id.
 const INTERVAL: Duration = Duration::from_secs(15);
 /// How long a peer may take to reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
-/// To how many peers it says it.
+/// Number of peers that the instance id is sent to.
 const WITNESSES: usize = 2;
 /// How long a copy counts as running after it was last noticed.
 const NOTICED_FOR: Duration = Duration::from_secs(90);
-/// The most peers whose numbers are kept; with more, all are forgotten.
+/// Maximum number of peers whose instance ids are kept. Beyond that, all are forgotten.
 const MAX_PEERS: usize = 4096;
 /// The reply that says: another process has used this key since you last asked.
 const COPY: &[u8] = b"copy";
 
-/// The last two different numbers of each peer, the latest first. Pure.
+/// The last two different instance ids of each peer, the latest first. Pure.
 #[derive(Default)]
 struct Starts(HashMap<String, [Option<Uuid>; 2]>);
 
 impl Starts {
-    /// Notes that `peer` said `start`. Whether another of its processes spoke since that one last did.
+    /// Records that `peer` sent `start`. Returns whether it sent another id since it last sent this one.
     fn note(&mut self, peer: &str, start: Uuid) -> bool {
         if self.0.len() >= MAX_PEERS && !self.0.contains_key(peer) {
             self.0.clear();
@@ -48,7 +48,7 @@ impl Starts {
     }
 }
 
-/// Looks out for copies of this node, and tells peers of theirs.
+/// Detects copies of this node, and tells peers about copies of themselves.
 #[derive(Default)]
 pub struct Copies {
     starts: Mutex<Starts>,
@@ -59,7 +59,7 @@ pub struct Copies {
 }
 
 impl Copies {
-    /// The reply to a [`Request::Instance`] of `peer`; none where `body` is no number.
+    /// The reply to a [`Request::Instance`] of `peer`; `None` if `body` is not an instance id.
     pub fn reply(&self, peer: &str, body: &[u8]) -> Option<Vec<u8>> {
         let start = Uuid::from_slice(body).ok()?;
         let mut starts = self.starts.lock().unwrap_or_else(PoisonError::into_inner);
@@ -70,14 +70,14 @@ impl Copies {
         })
     }
 
-    /// The node that has lately met a copy of this one.
+    /// The peer that recently saw a copy of this node.
     pub fn witness(&self) -> Option<Did> {
         let noticed = self.noticed.lock().unwrap_or_else(PoisonError::into_inner);
         let (witness, at) = noticed.as_ref()?;
         (at.elapsed() < NOTICED_FOR).then(|| witness.clone())
     }
 
-    /// Says this start's number to peers until the network stops.
+    /// Sends this process's instance id to peers until the network stops.
     pub async fn watch(self: Arc<Self>, swarm: Swarm) {
         let request = Request::Instance.encode(Uuid::new_v4().as_bytes());
         let (mut told, mut due) = (Vec::new(), Instant::now());

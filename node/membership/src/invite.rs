@@ -1,4 +1,4 @@
-//! Invitations, and what is asked to be revoked.
+//! Creates invitations and parses revocation targets.
 
 use pagi_api::{
     ApiError,
@@ -18,17 +18,18 @@ use serde_bytes::ByteArray;
 
 use super::Gate;
 
-/// How long an invitation holds unless said otherwise, seconds.
+/// Default validity of an invitation, in seconds.
 const A_WEEK: u64 = 7 * 24 * 3600;
-/// Addresses of one other node in a ticket.
+/// Maximum number of addresses in a ticket for each other node.
 const PER_NODE: usize = 2;
 
 impl Gate {
-    /// A join ticket with this node's addresses and those of nodes it knows, and, where the swarm
-    /// asks for one, an invitation.
+    /// Creates a join ticket with the addresses of this node and of known peers, plus an invitation if the swarm
+    /// requires one.
     ///
     /// # Errors
-    /// [`ApiError`]: the swarm is a name alone, this node may not invite, the request is impossible.
+    /// [`ApiError`] if the swarm has only a name (no genesis), this node may not invite, or the request is
+    /// invalid.
     pub async fn invite(
         &self,
         request: NewInvitation,
@@ -70,7 +71,7 @@ impl Gate {
                 .collect(),
             secret: known.key.is_some(),
         };
-        // One for whoever holds it: what is in the join string alone shows who that is.
+        // An invitation without an invitee needs a secret that proves possession. Only the join string has it.
         let secret = (invited && invitee.is_none()).then(secret);
         let invitation = if invited {
             let now = now_ms();
@@ -134,8 +135,7 @@ fn secret() -> SwarmKey {
     SwarmKey::new(bytes)
 }
 
-/// Where a newcomer can begin: this node's own addresses, those that carry farthest first, then some
-/// of the nodes it knows.
+/// Bootstrap addresses for a newcomer: first this node's own (external ones first), then some of known peers.
 async fn addresses(swarm: &Swarm, keyed: bool) -> Result<Vec<BootstrapAddress>, ApiError> {
     let mut own = swarm.reach().await?.external_addrs;
     own.extend(swarm.listen_addrs().await?);
@@ -159,7 +159,7 @@ async fn addresses(swarm: &Swarm, keyed: bool) -> Result<Vec<BootstrapAddress>, 
             .filter(|known| known.peer_id() == parsed.peer_id())
             .count();
         let room = if mine { own_room } else { PER_NODE };
-        // A key is for TCP alone.
+        // A pre-shared key works only with TCP.
         let usable = !(keyed && address.contains("/quic"));
         if usable && of_node < room && all.len() < MAX_TICKET_ADDRESSES && !all.contains(&parsed) {
             all.push(parsed);
@@ -168,11 +168,10 @@ async fn addresses(swarm: &Swarm, keyed: bool) -> Result<Vec<BootstrapAddress>, 
     Ok(all)
 }
 
-/// What a text names that can be revoked: a member's DID, an invitation's CID, or the whole string
-/// the invitation was given out in.
+/// Parses a revocation target: a member's DID, an invitation's CID, or the join string that has the invitation.
 ///
 /// # Errors
-/// [`ApiError`] where it is none of them.
+/// [`ApiError`] if `text` is none of these.
 pub fn target(text: &str) -> Result<RevocationTarget, ApiError> {
     if text.starts_with("did:") {
         return text
@@ -192,10 +191,10 @@ pub fn target(text: &str) -> Result<RevocationTarget, ApiError> {
     parse_cid(text).map(RevocationTarget::Invitation)
 }
 
-/// What a request asks to be revoked.
+/// Parses the targets of a revocation request.
 ///
 /// # Errors
-/// [`ApiError`] as [`target`], and where there is nothing or too much at once.
+/// [`ApiError`] as for [`target`], or if there are no targets or too many.
 pub fn targets(texts: &[String]) -> Result<Vec<RevocationTarget>, ApiError> {
     if !(1..=MAX_PRESENTED).contains(&texts.len()) {
         return Err(ApiError::invalid(format!(

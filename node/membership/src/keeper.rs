@@ -1,5 +1,5 @@
-//! The gate's owner: one task that judges, stores, and only then carries out. Peers that wait, other gates
-//! and the user have files of their own.
+//! The task that owns the gate's state. It makes each decision, stores it, and only then acts on it. Submodules
+//! handle pending peers, requests of other gates, and the user's requests.
 
 mod handshake;
 mod requests;
@@ -30,27 +30,27 @@ use crate::{
     pending_peers::{LEAVES_MS, Ledger, PendingPeers},
 };
 
-/// How long a gate waits for another's answer.
+/// Timeout for a request to another gate.
 const ANSWER_TIME: Duration = Duration::from_secs(5);
-/// How long a refusal may take to reach the one refused before the connection is closed.
+/// Delay before a refused peer is disconnected, so that the refusal can reach it.
 const FAREWELL: Duration = Duration::from_millis(400);
-/// How long a refused node may take to take note of that. It may be busy, and the ban that follows can keep
-/// it from hearing why for a quarter of an hour.
+/// Timeout for a refused node to acknowledge the refusal. The node may be busy, and the ban that follows can keep
+/// it from learning the reason for 15 minutes.
 const FAREWELL_TIME: Duration = Duration::from_secs(4);
-// Whoever is being sent away is not heard again before it is gone.
+// A refused peer's `Hello` must stay ignored until the peer is disconnected.
 const _: () = assert!(FAREWELL_TIME.as_millis() < LEAVES_MS as u128);
-/// How often it is looked who waits.
+/// Interval between checks of the pending peers.
 const GLANCE: Duration = Duration::from_millis(500);
-/// A node is asked about an unknown author at most this often, milliseconds.
+/// Minimum interval between lookups of the same unknown author, in milliseconds.
 const WHO_IS_MS: u64 = 3_000;
 /// Most unknown authors remembered.
 const MAX_UNKNOWN: usize = 1024;
-/// How often the notices of a page are gone through, each time without those that were taken.
+/// Maximum number of passes over a page of notices. Each pass retries those whose author was not yet a member.
 const MAX_PASSES: usize = 4;
-/// Most pages of notices taken from one node in a row.
+/// Maximum number of pages of notices fetched from one node in a row.
 const MAX_PAGES: usize = 200;
 
-/// What the keeper is told.
+/// Messages to the keeper task.
 pub(super) enum Command {
     Arrived(Did),
     Left(Did),
@@ -77,13 +77,13 @@ pub(super) enum Command {
     View(oneshot::Sender<Membership>),
 }
 
-/// Why something could not be decided.
+/// Why the gate could not make a decision.
 #[derive(Debug, thiserror::Error)]
 pub enum GateError {
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// What was stored makes no sense.
+    /// A stored record is corrupt.
     #[error("a stored record cannot be read: {0}")]
     Record(String),
     /// A record has no canonical bytes.
@@ -91,7 +91,7 @@ pub enum GateError {
     Content(#[from] ContentError),
 }
 
-/// How a judgement ended, beside what was carried out.
+/// The result of a decision, apart from its side effects.
 #[derive(Default)]
 struct Outcome {
     admitted: Option<Basis>,
@@ -108,7 +108,7 @@ pub(super) struct Keeper {
     members: watch::Sender<Members>,
     commands: mpsc::Sender<Command>,
     topic: String,
-    /// What members said.
+    /// The admittances and revocations that members signed.
     book: AdmissionLog,
     pending: PendingPeers,
     refused: Ledger,
@@ -131,7 +131,7 @@ fn read<T: DeserializeOwned>(kind: &str, entry: &Value) -> Option<Result<T, Gate
 }
 
 impl Keeper {
-    /// A keeper with what was stored.
+    /// Creates a keeper from the stored state.
     ///
     /// # Errors
     /// [`GateError`] where a stored record cannot be read.
@@ -163,7 +163,7 @@ impl Keeper {
         Ok(keeper)
     }
 
-    /// Takes up what is in store, and nothing else.
+    /// Replaces the in-memory membership state with the stored one.
     fn reload(&mut self) -> Result<(), GateError> {
         let mut records: Vec<GateRecord> = Vec::new();
         self.book = AdmissionLog::default();
@@ -216,7 +216,7 @@ impl Keeper {
             };
             if let Err(error) = done {
                 tracing::error!(%error, "who belongs to the swarm could not be stored");
-                // What is not in store was not decided.
+                // Roll back: a decision that was not stored does not count.
                 if let Err(error) = self.reload() {
                     tracing::error!(%error, "the gate stops: nobody new is let in");
                     return;
@@ -258,7 +258,8 @@ impl Keeper {
 
     // ---- judging ----
 
-    /// Judges, stores what must last together with the notice it rests on, and carries the rest out.
+    /// Passes `input` to the gatekeeper, stores the resulting records together with the notice they are based on,
+    /// and then carries out the other outputs.
     async fn judge(
         &mut self,
         input: GateInput,
@@ -324,14 +325,14 @@ impl Keeper {
         Ok(outcome)
     }
 
-    /// Lets everybody see what a record changed.
+    /// Applies a record to the shared member set.
     async fn follow(&mut self, record: GateRecord) {
         match record {
             GateRecord::Member { peer, .. } => {
                 self.members.send_modify(|members| {
                     members.inside.insert(peer.clone());
                 });
-                // It may stand at the door already, with nothing this node could judge by.
+                // The peer may be connected already, waiting because this node had no proof for it.
                 if self.pending.guest(&peer).is_some() {
                     self.admitted(&peer).await;
                 }
@@ -358,7 +359,7 @@ impl Keeper {
         }
     }
 
-    /// Takes another node's notices; one whose author is made a member by a later one, after that.
+    /// Processes another node's notices. Retries those whose author only becomes a member by a later notice.
     async fn take_all(&mut self, mut notices: Vec<Notice>) -> Result<(), GateError> {
         for _ in 0..MAX_PASSES {
             let before = notices.len();

@@ -55,7 +55,7 @@ impl Tokens {
         })
     }
 
-    /// The tokens of `text`, with those that begin and end it where the model has such.
+    /// The token ids of `text`, between the model's start and end tokens if it has any.
     pub(crate) fn read(&self, text: &str) -> Result<Vec<u32>, ModelFault> {
         let normal = self.normalizer.as_ref().map(|bert| bert.normalize(text));
         let normal = normal.transpose().map_err(ModelFault::engine)?;

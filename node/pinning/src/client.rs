@@ -31,7 +31,7 @@ pub(crate) struct Client {
     pub(crate) token: String,
 }
 
-/// A service's URL without `/pins`, as users copy it with and without.
+/// A service's base URL. A trailing `/pins` is removed, because users paste both forms.
 pub(crate) fn endpoint(url: &str) -> Result<String, ApiError> {
     let plain = |url: &Url| url.query().is_none() && url.fragment().is_none();
     let url = Url::parse(url.trim()).ok().filter(plain).ok_or_else(|| {

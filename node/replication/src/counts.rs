@@ -1,10 +1,10 @@
-//! What the log and its comparing have done.
+//! Statistics of the log and its sync.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::Serialize;
 
-/// Counts since the node was started; those of the log itself are present numbers.
+/// Counters since the node started. The fields about the log's size and queue are current values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LogStats {
     /// Messages in the log now.
@@ -13,23 +13,23 @@ pub struct LogStats {
     pub sync_log_bytes: u64,
     /// Own messages waiting for room now.
     pub sync_waiting: u64,
-    /// Own messages put in.
+    /// Own messages added.
     pub sync_own: u64,
-    /// Messages that gossip brought first.
+    /// Messages first received by gossip.
     pub sync_by_gossip: u64,
-    /// Messages that comparing brought first.
+    /// Messages first received by sync.
     pub sync_by_sync: u64,
     /// Fetched messages that were not accepted.
     pub sync_refused: u64,
     /// Sessions begun with other nodes.
     pub sync_sessions: u64,
-    /// Of those, the ones after which nothing was missing.
+    /// Sessions after which nothing was missing.
     pub sync_complete: u64,
-    /// Of those, the ones in which the other node broke the rules.
+    /// Sessions in which the peer violated the protocol.
     pub sync_faults: u64,
     /// Requests of other nodes answered.
     pub sync_answered: u64,
-    /// Requests of other nodes not answered: too many, or not understood.
+    /// Requests of other nodes not answered: rate-limited or malformed.
     pub sync_limited: u64,
 }
 

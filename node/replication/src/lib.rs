@@ -1,12 +1,12 @@
-//! The log of signed messages that matter, kept durably, and compared with other nodes' logs by `pagi-sync`
-//! over private requests.
+//! A durable log of important signed messages. `pagi-sync` compares it with other nodes' logs over private
+//! requests.
 //!
-//! One task owns the index of the log. What this node publishes is in the log before it is sent; what
-//! gossip brings is put in when it was accepted; what gossip did not bring is found by comparing, is judged
-//! like gossip, and is put in. The task itself never waits for the network, the disk or those who judge.
+//! One task owns the index of the log. This node's messages are logged before they are sent. Gossiped messages
+//! are logged once they are accepted. Messages that gossip missed are found by comparing logs, validated like
+//! gossip, and logged. The task itself never waits for the network, the disk or validation.
 //!
-//! Own messages are not dropped for want of room while a node that is here, or was a moment ago, may
-//! lack them: publishing waits instead.
+//! When the log is full, own messages are not evicted while a connected or recently connected peer may lack them.
+//! Publishing waits instead.
 
 mod counts;
 mod log;

@@ -24,7 +24,7 @@ const ROOM_TIME: Duration = Duration::from_secs(30);
 #[error("{0}")]
 pub struct NotLogged(pub String);
 
-/// What the task is told.
+/// Messages to the log task.
 pub(crate) enum Command {
     /// Put a message of this node in, durably.
     Log {
@@ -32,24 +32,24 @@ pub(crate) enum Command {
         data: Vec<u8>,
         done: oneshot::Sender<Result<(), NotLogged>>,
     },
-    /// Is a message new? Whoever is told yes says what became of it.
+    /// Asks whether a message is new. A caller that gets `true` must follow up with `Settle`.
     Claim {
         key: Key,
         new: oneshot::Sender<bool>,
     },
-    /// What became of it: its bytes, if it was accepted.
+    /// The result of validating a message: its bytes if it was accepted.
     Settle {
         key: Key,
         data: Option<Vec<u8>>,
         synced: bool,
     },
-    /// Another node asks.
+    /// A sync request from another node.
     Asked {
         peer_id: String,
         data: Vec<u8>,
         reply: oneshot::Sender<Vec<u8>>,
     },
-    /// A node of the swarm came or went.
+    /// A node of the swarm connected or disconnected.
     Peer { peer_id: String, here: bool },
 }
 
@@ -65,8 +65,8 @@ pub struct Log {
     glance: Glance,
 }
 
-/// A message that gossip brought first. Its place in the log is free until [`Claim::settle`] says what
-/// became of it.
+/// A claim on a message first received by gossip. The message is not in the log until [`Claim::settle`] reports
+/// it as accepted.
 #[must_use]
 pub struct Claim<'a> {
     log: &'a Log,
@@ -74,7 +74,7 @@ pub struct Claim<'a> {
 }
 
 impl Claim<'_> {
-    /// The message was judged; `accepted` is its bytes where it was accepted.
+    /// Reports the result of validation. `accepted` is the message's bytes if it was accepted.
     pub async fn settle(self, accepted: Option<Vec<u8>>) {
         let Self { log, key } = self;
         log.tell(Command::Settle {
@@ -119,8 +119,8 @@ impl Log {
         Ok((log, Sleeping { task }))
     }
 
-    /// Puts a message that this node is about to publish into the log, if it is one that is kept;
-    /// durably, when this returns. Says whether it is.
+    /// Durably logs a message that this node is about to publish. Returns `false` if the log does not keep
+    /// messages of this kind.
     ///
     /// # Errors
     /// [`NotLogged`] where there is no room, because others are too far behind, or the store fails.
@@ -140,11 +140,11 @@ impl Log {
         }
     }
 
-    /// Gossip brought a message. Whoever gets a [`Claim`] judges it; there is none where it is in the log, or
-    /// on its way there. `Ok(None)` for messages that the log does not keep.
+    /// Reports a message received by gossip. A caller that gets a [`Claim`] must validate the message. Returns
+    /// `Ok(None)` for messages that the log does not keep.
     ///
     /// # Errors
-    /// [`Known`].
+    /// [`Known`] if the message is in the log already, or claimed.
     pub async fn came(&self, data: &[u8]) -> Result<Option<Claim<'_>>, Known> {
         let Some(key) = key_of(self.glance, data) else {
             return Ok(None);
@@ -158,8 +158,7 @@ impl Log {
         }
     }
 
-    /// The answer to a request of another log; none where it asks too often, or for nothing that makes
-    /// sense.
+    /// Answers a peer's sync request. Returns `None` if the peer is rate-limited or the request is malformed.
     pub async fn answer(&self, peer_id: String, data: Vec<u8>) -> Option<Vec<u8>> {
         let (reply, answer) = oneshot::channel();
         self.tell(Command::Asked {
@@ -171,7 +170,7 @@ impl Log {
         answer.await.ok()
     }
 
-    /// A node of the swarm came or went.
+    /// A node of the swarm connected or disconnected.
     pub async fn peer(&self, peer_id: &str, here: bool) {
         let peer_id = peer_id.to_owned();
         self.tell(Command::Peer { peer_id, here }).await;
@@ -189,14 +188,14 @@ impl Log {
 }
 
 impl Sleeping {
-    /// Runs the task until its handles are gone. Logs are compared with members of the swarm, and only what
-    /// members wrote is taken.
+    /// Runs the task until its handles are dropped. It syncs only with members of the swarm, and accepts only
+    /// messages that members wrote.
     pub fn run(self, swarm: Arc<dyn Swarm>) -> JoinHandle<()> {
         tokio::spawn(self.task.run(swarm))
     }
 }
 
-/// The place of a message in the log by what it says of itself, if it is one that is kept.
+/// A message's key in the log, from its unverified author and time; `None` if the log does not keep it.
 pub(crate) fn key_of(glance: Glance, data: &[u8]) -> Option<Key> {
     let (author, at_ms) = glance(data)?;
     let stamp = stamp(at_ms, data);

@@ -5,8 +5,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use pagi_messages::Did;
 
-/// Who wrote a message, and when by that author's clock (milliseconds since the Unix epoch); none for a
-/// message that the log does not keep. Nothing is checked.
+/// Extracts a message's author and its time by that author's clock (milliseconds since the Unix epoch). Returns
+/// `None` for a message that the log does not keep. Verifies nothing.
 pub type Glance = fn(&[u8]) -> Option<(Did, u64)>;
 
 /// The swarm.
@@ -15,10 +15,10 @@ pub trait Swarm: Send + Sync {
     /// Whether a node belongs to it.
     fn has(&self, node: &Did) -> bool;
 
-    /// Judges a message that came by comparing, and acts on it.
+    /// Validates a message fetched by sync, and acts on it.
     ///
     /// # Errors
-    /// Why it is not taken.
+    /// The reason the message is rejected.
     async fn take(&self, data: &[u8]) -> Result<(), String>;
 
     /// Sends a private request to the peer `peer_id`.

@@ -1,8 +1,7 @@
 //! Who may connect. Pure: time comes in as an argument.
 //!
-//! Counts inbound connections by the network they come from, and keeps the ban lists: of peers, and
-//! of the addresses that too many banned peers came from. A peer that has to be banned again stays
-//! away twice as long.
+//! Counts inbound connections by source network and keeps two ban lists: peers, and IP addresses that too
+//! many banned peers came from. Each repeated ban of a peer lasts twice as long.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
@@ -18,25 +17,25 @@ use crate::scoring::FORGOTTEN;
 const FIRST_BAN: Duration = Duration::from_secs(600);
 /// How long any ban for misconduct lasts at most.
 const LONGEST_BAN: Duration = Duration::from_secs(24 * 3600);
-/// Peers banned from one address after which the address is kept out.
+/// Number of peer bans from one IP address after which the address is banned too.
 const BANS_PER_IP: u32 = 4;
-/// How long an address is kept out, and how long what came from it is remembered.
+/// How long an IP address is banned, and how long peer bans are counted against it.
 const IP_BAN: Duration = Duration::from_secs(600);
-/// Banned peers, offenders and offending addresses remembered at most, each.
+/// Maximum entries in each of the three tables: banned peers, offenders and offending IP addresses.
 const MAX_REMEMBERED: usize = 8192;
 
-/// A peer that is kept away, see [`crate::Swarm::banned`].
+/// A banned peer, see [`crate::Swarm::banned`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Banned {
     /// Its peer id.
     pub peer_id: String,
-    /// Seconds until it may come back; `None` while the process lives.
+    /// Seconds until the ban expires; `None` if it lasts until the process exits.
     pub seconds_left: Option<u64>,
-    /// Why: as the application said, or what the peer did in the network.
+    /// The reason given by the application, or a standard text for misconduct in the network.
     pub reason: String,
 }
 
-/// Why a peer is kept away that did wrong in the network. What exactly is in the log.
+/// The ban reason for misconduct in the network. The details are in the log.
 const MISCONDUCT: &str = "it sent what is forged, malformed or too much";
 /// Longest reason that is kept, in characters.
 const MAX_REASON: usize = 200;
@@ -61,9 +60,9 @@ pub(crate) struct Admission<C> {
     origins: HashMap<C, IpAddr>,
     counts: HashMap<IpAddr, u32>,
     banned: HashMap<PeerId, Ban>,
-    /// How often a peer was banned for misconduct, and since when that is remembered.
+    /// How often each peer was banned for misconduct, and when it was last banned.
     offenders: HashMap<PeerId, (u32, Instant)>,
-    /// Peers banned by the address they came from, lately, and until when it is kept out.
+    /// For each IP address: recent bans of peers from it, and when its own ban expires.
     bad_ips: HashMap<IpAddr, BadIp>,
 }
 
@@ -89,8 +88,8 @@ impl<C: Eq + Hash> Admission<C> {
         }
     }
 
-    /// Counts an inbound connection; false, and not counted, when it is one too many or comes from
-    /// an address that is kept out.
+    /// Counts an inbound connection. Returns false, without counting it, if the address is at its limit or
+    /// banned.
     pub(crate) fn arrives(&mut self, connection: C, ip: IpAddr, now: Instant) -> bool {
         let ip = origin(ip);
         if self.spare_loopback && ip.is_loopback() {
@@ -121,11 +120,10 @@ impl<C: Eq + Hash> Admission<C> {
         }
     }
 
-    /// Keeps a peer away, for a while or (`None`) for good. Of several bans the one that ends last
-    /// counts.
+    /// Bans a peer for `time`, or indefinitely if `None`. Of several bans the one that ends last applies.
     pub(crate) fn ban(&mut self, peer: PeerId, time: Option<Duration>, reason: &str, now: Instant) {
         if self.banned.len() >= MAX_REMEMBERED && !self.banned.contains_key(&peer) {
-            // Those for good are the user's: they stay. Of the others the first to end goes.
+            // Indefinite bans are the user's and stay. Of the others, evict the one that expires first.
             let ends = self.banned.iter().filter(|(_, ban)| ban.until.is_some());
             if let Some(first) = ends.min_by_key(|(_, ban)| ban.until).map(|(p, _)| *p) {
                 self.banned.remove(&first);
@@ -143,8 +141,8 @@ impl<C: Eq + Hash> Admission<C> {
         }
     }
 
-    /// Bans a peer for misconduct, longer each time, and counts the addresses it is connected from.
-    /// Returns for how long, and whether an address is kept out from now on because of it.
+    /// Bans a peer for misconduct, longer each time, and counts the ban against its IP addresses. Returns
+    /// the ban's duration, and whether it caused an address to be banned.
     pub(crate) fn ban_offender(
         &mut self,
         peer: PeerId,
@@ -193,15 +191,15 @@ impl<C: Eq + Hash> Admission<C> {
         true
     }
 
-    /// How many peers are kept away, and how many addresses.
+    /// The number of banned peers and of banned IP addresses.
     pub(crate) fn counts(&self, now: Instant) -> (usize, usize) {
         let peers = self.banned.keys().filter(|peer| self.is_banned(peer, now));
         let out = |bad: &&BadIp| bad.out_until.is_some_and(|until| now < until);
         (peers.count(), self.bad_ips.values().filter(out).count())
     }
 
-    /// Lets a peer come back; one that was banned for misconduct a moment ago, as soon as gossip has
-    /// forgotten it, or it would be banned again.
+    /// Lifts a peer's ban. A very recent ban for misconduct lasts until gossipsub has forgotten the peer's
+    /// score; otherwise the peer would be banned again.
     pub(crate) fn pardon(&mut self, peer: &PeerId, now: Instant) {
         let forgotten = self.offenders.remove(peer).map(|(_, at)| at + FORGOTTEN);
         match (self.banned.get_mut(peer), forgotten) {
@@ -212,7 +210,7 @@ impl<C: Eq + Hash> Admission<C> {
         }
     }
 
-    /// Whether a peer is kept away at `now`.
+    /// Whether a peer is banned at `now`.
     pub(crate) fn is_banned(&self, peer: &PeerId, now: Instant) -> bool {
         self.banned.get(peer).is_some_and(|ban| ban.holds(now))
     }
@@ -247,7 +245,7 @@ impl<C: Eq + Hash> Admission<C> {
     }
 }
 
-/// The unit addresses are counted by: whoever has one IPv6 address has its whole /64.
+/// The key under which an address is counted. IPv6 counts per /64, because one owner controls all of it.
 fn origin(ip: IpAddr) -> IpAddr {
     match ip.to_canonical() {
         IpAddr::V6(ip) if !ip.is_loopback() => {

@@ -1,34 +1,34 @@
-//! What a DHT is still to be told that this node has, and when. Pure: time comes in as an argument.
+//! Schedules this node's provider announcements in a DHT. Pure: time comes in as an argument.
 //!
-//! libp2p says an announcement once and then twice a day, whether anybody heard it or not.
+//! libp2p sends an announcement once and then twice a day, whether or not any peer received it.
 
 use std::collections::{HashSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use libp2p::kad::RecordKey;
 
-/// Announcements under way at once.
+/// Maximum concurrent announcements.
 const AT_ONCE: usize = 16;
-/// Pause after one that nobody heard.
+/// Pause after an announcement that reached no peer.
 const PAUSE: Duration = Duration::from_secs(20);
-/// Least time from one beginning with all there is to the next.
+/// Minimum interval between two rounds of announcing all keys.
 const ROUND: Duration = Duration::from_secs(60);
 
-/// See the module documentation. `T` is what announcements rest on, such as the addresses they name: all
-/// is told again when it is another.
+/// See the module documentation. `T` is what announcements depend on, such as the addresses they name. When
+/// it changes, all keys are announced again.
 #[derive(Debug)]
 pub(crate) struct Announcer<T> {
     basis: Option<T>,
-    /// When it last began with all there is.
+    /// When the last round of announcing all keys began.
     began: Option<Instant>,
     waiting: VecDeque<RecordKey>,
     under_way: HashSet<RecordKey>,
-    /// When an announcement last ended that nobody heard.
+    /// When an announcement last ended without reaching a peer.
     unheard: Option<Instant>,
 }
 
 impl<T: PartialEq> Announcer<T> {
-    /// With nothing to tell yet.
+    /// An announcer with an empty queue.
     pub(crate) fn new() -> Self {
         Announcer {
             basis: None,
@@ -39,15 +39,15 @@ impl<T: PartialEq> Announcer<T> {
         }
     }
 
-    /// Has one more thing to tell, before the others.
+    /// Adds a key to the front of the queue.
     pub(crate) fn add(&mut self, key: RecordKey) {
         if !self.waiting.contains(&key) {
             self.waiting.push_front(key);
         }
     }
 
-    /// What to announce now; each counts as under way from here on. Without a `basis` there is nobody to
-    /// tell, or nothing to say. `all` gives all there is, in order.
+    /// Returns the keys to announce now and marks them as in flight. `basis` is `None` when there is no
+    /// peer to announce to, or nothing to announce. `all` returns every key, in order.
     pub(crate) fn due(
         &mut self,
         basis: Option<T>,
@@ -76,7 +76,7 @@ impl<T: PartialEq> Announcer<T> {
         due
     }
 
-    /// An announcement is over. One that nobody heard is made again.
+    /// Records the end of an announcement. If it reached no peer, it is retried.
     pub(crate) fn ended(&mut self, key: &RecordKey, heard: bool, now: Instant) {
         self.under_way.remove(key);
         if !heard {

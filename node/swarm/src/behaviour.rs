@@ -68,23 +68,23 @@ use crate::{
     watched::{Known, Watched},
 };
 
-/// Longest a request may take, whatever its caller says.
+/// Upper limit on a request's duration, whatever timeout the caller sets.
 pub(crate) const MAX_REQUEST_TIME: Duration = Duration::from_secs(120);
-/// Longest a request may take to arrive, or a reply to be read by the one who asked.
+/// Time limit for receiving a request, and for the requester to read the reply.
 const TRANSFER_TIME: Duration = Duration::from_secs(30);
-/// Questions about messages under way with one peer; no more are ever open at once.
+/// Maximum concurrent delivery-confirmation requests with one peer (see `pace.rs`).
 const MAX_QUESTIONS: usize = 128;
-/// Pause between two looks at the clock.
+/// Interval of the timer for periodic work.
 const TICK: Duration = Duration::from_millis(500);
 /// Messages signed and queued before other work gets its turn.
 const PUBLISH_BATCH: usize = 16;
-/// Messages that go before all others and wait.
+/// Capacity of the queue of urgent messages, which are published before all others.
 const URGENT: usize = 16;
-/// Things handed to or taken from the application before the network gets its turn.
+/// Rounds of exchanging items with the application before the network is polled.
 const APPLICATION_BATCH: usize = 8;
-/// Peer events waiting for the application.
+/// Capacity of the queue of peer events for the application.
 const PEER_EVENTS: usize = 1024;
-/// Peers whose names were resolved, waiting to be dialled.
+/// Capacity of the queue of peers whose host names are resolved and that wait to be dialled.
 const RESOLVED: usize = 64;
 /// Gossip bytes that are not payload: signature, author, topic, framing.
 const GOSSIP_OVERHEAD: usize = 4 * 1024;
@@ -97,7 +97,7 @@ pub(crate) struct Net {
     pub(crate) blocks: bitswap::Behaviour,
     /// Requests between applications.
     pub(crate) requests: request_response::Behaviour<BytesCodec>,
-    /// Questions whether a published message has arrived.
+    /// Requests to confirm that a published message has arrived.
     pub(crate) pace: request_response::Behaviour<BytesCodec>,
     /// The swarm's DHT: finds peers and providers of content.
     pub(crate) kad: MembersOnly<kad::Behaviour<MemoryStore>>,
@@ -115,12 +115,12 @@ pub(crate) struct Net {
     pub(crate) autonat: Toggle<autonat::Behaviour>,
     /// Asks the router to forward ports.
     pub(crate) upnp: Toggle<upnp::tokio::Behaviour>,
-    /// Publish and subscribe; messages are forwarded only after the application's verdict. The last of
-    /// them: see [`NodeBehaviour::poll_net`].
+    /// Publish and subscribe; messages are forwarded only after the application's verdict. Must be the last
+    /// field: see [`NodeBehaviour::poll_net`].
     pub(crate) gossip: Watched,
 }
 
-/// What the behaviour asks of the swarm on its own account.
+/// Actions for the libp2p swarm that come from [`NodeBehaviour`] itself, not from a protocol.
 #[derive(Debug)]
 pub(crate) enum Action {
     Dial(DialOpts),
@@ -158,9 +158,9 @@ pub(crate) type Answer<T> = oneshot::Sender<Result<T, SwarmError>>;
 /// Whom to dial, and where: all addresses at once, as one dial.
 #[derive(Clone)]
 pub(crate) struct Target {
-    /// None for whoever is there.
+    /// `None` accepts any peer at the address.
     pub(crate) peer: Option<PeerId>,
-    /// None for a peer where it is known to be.
+    /// Empty to use the peer's known addresses.
     pub(crate) addrs: Vec<Multiaddr>,
 }
 
@@ -192,11 +192,11 @@ impl fmt::Display for Target {
 pub(crate) struct Dialling {
     pub(crate) target: Target,
     pub(crate) answer: Answer<()>,
-    /// Whether it leaves from the port this node listens on.
+    /// Whether the dial uses this node's listening port as its source port.
     pub(crate) own_port: bool,
 }
 
-/// A peer that is not to be connected with.
+/// Error for a connection with a banned peer.
 #[derive(Debug, thiserror::Error)]
 #[error("peer is blocked")]
 struct Blocked;
@@ -206,7 +206,7 @@ struct Blocked;
 #[error("a dead connection with the peer is still being closed")]
 struct Closing;
 
-/// A connection that is refused whoever it is.
+/// Why a connection is refused regardless of the peer's identity.
 #[derive(Debug, thiserror::Error)]
 enum Full {
     #[error("too many connections from one address")]
@@ -227,7 +227,7 @@ pub(crate) struct Setup {
     pub(crate) gated: bool,
     /// Where the blocks are.
     pub(crate) blocks_dir: PathBuf,
-    /// The swarm's name, where the node is in the public DHT.
+    /// The swarm's name, if the node joins the public DHT.
     pub(crate) public: Option<String>,
 }
 
@@ -241,7 +241,7 @@ pub(crate) struct Ends {
 /// See the module documentation.
 pub(crate) struct NodeBehaviour {
     pub(crate) net: Net,
-    /// The topics listened to.
+    /// The subscribed topics.
     pub(crate) topics: Known,
     pub(crate) local: PeerId,
     pub(crate) names: Names,
@@ -251,7 +251,7 @@ pub(crate) struct NodeBehaviour {
     // From the handle.
     commands: mpsc::Receiver<Command>,
     publishes: mpsc::Receiver<Publish>,
-    /// What goes before those, at any pace.
+    /// Urgent messages: published before `publishes`, without pacing.
     urgent: mpsc::Receiver<Publish>,
     feedback: mpsc::UnboundedReceiver<Feedback>,
     pub(crate) feedback_sender: mpsc::UnboundedSender<Feedback>,
@@ -260,46 +260,46 @@ pub(crate) struct NodeBehaviour {
     pub(crate) gossip_out: Outbox<GossipMessage>,
     pub(crate) requests_out: Outbox<InboundRequest>,
     pub(crate) peers_out: Outbox<PeerEvent>,
-    /// Bytes of gossip handed out and not yet judged.
+    /// Bytes of gossip passed to the application that await a verdict.
     pub(crate) inbound_bytes: usize,
-    /// Messages handed out and not yet judged, and whose they are.
+    /// Messages that await a verdict, counted by author.
     pub(crate) shares: Shares<PeerId>,
-    /// Messages handed out whose arrival is not confirmed yet, because their author has many that wait.
+    /// Delivered messages whose confirmation is held back because their author has many awaiting a verdict.
     pub(crate) unconfirmed: HashMap<PeerId, VecDeque<Id>>,
-    /// Bytes of requests handed out and not yet answered.
+    /// Bytes of requests passed to the application and not yet answered.
     pub(crate) request_bytes: usize,
-    /// Who asked what is not answered yet.
+    /// The sender of each unanswered request.
     pub(crate) serving: HashMap<InboundRequestId, PeerId>,
-    /// Replies that are not sent yet, in bytes, one by one and together.
+    /// Size in bytes of each unsent reply; `reply_bytes` is the total.
     pub(crate) replying: HashMap<InboundRequestId, usize>,
     pub(crate) reply_bytes: usize,
-    /// Messages taken in before.
+    /// Ids of messages already accepted or published.
     pub(crate) seen: Seen,
-    /// Whose announcements of content are kept in the DHT.
+    /// Per-peer quota for provider records in the DHT.
     pub(crate) provided: Quota,
-    /// Whose records are kept there.
+    /// Per-peer quota for value records in the DHT.
     pub(crate) recorded: Quota,
-    /// What the swarm's DHT is still to be told that this node has.
+    /// This node's pending provider announcements in the swarm's DHT.
     pub(crate) announcer: Announcer<()>,
 
-    /// What goes on in the public DHT.
+    /// State for the public DHT.
     pub(crate) public: Public,
 
-    // What is going on.
+    // Runtime state.
     pub(crate) peers: HashMap<PeerId, Peer>,
     pub(crate) admission: Admission<ConnectionId>,
     pub(crate) gate: Gate,
     pub(crate) limiter: Limiter<PeerId>,
-    /// Own messages, held to the rate others take.
+    /// Rate limit for this node's own messages, to stay within what peers accept.
     own_rate: Option<(Rate, Bucket)>,
-    /// Whether a peer is connected that holds us to that rate.
+    /// Whether any connected peer applies its rate limit to this node.
     pub(crate) far_peers: bool,
     /// Whether the process uses more memory than it should; read when a connection arrives, at most once a tick.
     pub(crate) memory_short: Option<bool>,
     pub(crate) nat: Nat,
     pub(crate) dialer: Dialer,
     pub(crate) resolver: Arc<dyn Resolver>,
-    /// Peers whose host names were resolved, with what they stand for.
+    /// Peers whose host names were resolved, with the resulting addresses.
     resolved: mpsc::Receiver<Dial>,
     pub(crate) resolved_sender: mpsc::Sender<Dial>,
     pub(crate) dialling: HashMap<ConnectionId, Dialling>,
@@ -310,7 +310,7 @@ pub(crate) struct NodeBehaviour {
     pub(crate) arrivals: Arrivals<ResponseChannel<Vec<u8>>>,
     pub(crate) resend: VecDeque<Resend>,
     pub(crate) actions: VecDeque<Action>,
-    /// Whose turn it is.
+    /// Whether gossip is polled first; alternates with every poll.
     gossip_first: bool,
     tick: Interval,
 }
@@ -415,8 +415,8 @@ impl NetworkBehaviour for NodeBehaviour {
             if let Some(action) = self.actions.pop_front() {
                 return Poll::Ready(action.into_command());
             }
-            // A few things of each kind in turn: however much the network brings, verdicts and calls of
-            // the application are not left lying.
+            // Handle a few items from each source in turn, so that heavy network traffic cannot starve the
+            // application's verdicts and calls.
             let mut busy = false;
             for _ in 0..APPLICATION_BATCH {
                 if !self.poll_application(cx) {
@@ -434,7 +434,7 @@ impl NetworkBehaviour for NodeBehaviour {
                 self.publish(publish);
                 busy = true;
             }
-            // Not polled while closed: the answers that open it again arrive through `net`.
+            // Not polled while the pacer is closed: the confirmations that reopen it arrive through `net`.
             if self.pacer.open(now) && self.may_publish(now) {
                 if published >= PUBLISH_BATCH {
                     cx.waker().wake_by_ref();
@@ -475,9 +475,9 @@ impl NetworkBehaviour for NodeBehaviour {
 }
 
 impl NodeBehaviour {
-    /// Polls the protocols, gossip first every second time. As a whole they are polled in order, each
-    /// only when those before it have nothing to do; so a flood of gossip would silence what comes
-    /// after, and a flood of requests the gossip.
+    /// Polls the protocols, with gossip first every second time. [`Net`] polls them in order, each only
+    /// when those before it are idle. In a fixed order, a flood of gossip would starve the later protocols,
+    /// or a flood of requests would starve gossip.
     fn poll_net(&mut self, cx: &mut Context<'_>) -> Poll<ToSwarm<NetEvent, THandlerInEvent<Net>>> {
         self.gossip_first = !self.gossip_first;
         if self.gossip_first
@@ -504,8 +504,8 @@ impl NodeBehaviour {
         }
     }
 
-    /// Whether one more own message keeps to the rate others take. The clock reopens this: it is
-    /// looked at again with every tick.
+    /// Whether publishing one more message stays within the rate that peers accept. If not, the next tick
+    /// checks again.
     fn may_publish(&mut self, now: Instant) -> bool {
         match &mut self.own_rate {
             Some((rate, bucket)) if self.far_peers => bucket.ready(*rate, now),
@@ -519,13 +519,13 @@ impl NodeBehaviour {
         }
     }
 
-    /// Moves a thing of each kind from or to the application; says whether there was one.
+    /// Moves one item of each kind to or from the application. Returns whether anything moved.
     fn poll_application(&mut self, cx: &mut Context<'_>) -> bool {
         let moved = unbudgeted(cx, |cx| Poll::Ready(self.move_one(cx)));
         matches!(moved, Poll::Ready(true))
     }
 
-    /// One of each kind, so that none waits for another to come to an end.
+    /// Moves one item per channel, so that no channel has to wait for another to drain.
     fn move_one(&mut self, cx: &mut Context<'_>) -> bool {
         let mut moved = false;
         if let Poll::Ready(Some(feedback)) = self.feedback.poll_recv(cx) {

@@ -78,8 +78,8 @@ impl Swarm {
     /// Stores a block that someone delivered, unpinned, after checking its bytes against its CID.
     ///
     /// # Errors
-    /// [`SwarmError::TooLarge`] beyond 2 MiB, [`SwarmError::Store`] when they do not fit or the disk
-    /// fails, or [`SwarmError::Closed`] after shutdown.
+    /// [`SwarmError::TooLarge`] beyond 2 MiB, [`SwarmError::Store`] when the bytes do not match the CID or
+    /// the disk fails, or [`SwarmError::Closed`] after shutdown.
     pub async fn keep_block(&self, cid: &Cid, data: Vec<u8>) -> Result<(), SwarmError> {
         check_size(data.len(), MAX_RECEIVED_BYTES)?;
         let block = Block::new(*cid, data).map_err(SwarmError::store)?;
@@ -89,8 +89,8 @@ impl Swarm {
         Ok(())
     }
 
-    /// Stores a block whose bytes fit its CID durably, in place of a damaged one if need be, and tells
-    /// those who wait for it.
+    /// Durably stores a block that matches its CID, replacing a damaged copy, and notifies callers waiting
+    /// for it.
     pub(crate) async fn store_block(&self, cid: Cid, data: Vec<u8>) -> Result<(), SwarmError> {
         self.store().await?;
         let dir = self.blocks_dir();
@@ -149,7 +149,7 @@ impl Swarm {
             .iter()
             .filter_map(|p| split_peer(p.clone()).1)
             .collect();
-        // Declared first, dropped last: when nobody waits any more.
+        // Declared first so that it is dropped last, after the receiver is gone.
         let _given_up = GivenUp { swarm: self, cid };
         let (answer, fetched) = oneshot::channel();
         self.send(Command::Fetch {
@@ -158,7 +158,7 @@ impl Swarm {
             answer,
         })
         .await?;
-        // It may have been stored before anybody waited for it.
+        // The block may have been stored before the fetch was registered.
         if let State::Good(block) = state(&store, cid).await? {
             return Ok(block.data().to_vec());
         }
@@ -227,7 +227,7 @@ impl Swarm {
         }
     }
 
-    /// Takes a pin back. A block that is not pinned is no error.
+    /// Removes a pin. A block that is not pinned is no error.
     ///
     /// # Errors
     /// [`SwarmError::Store`], or [`SwarmError::Closed`] after shutdown.
@@ -290,7 +290,7 @@ impl Swarm {
     }
 }
 
-/// Lets the peers know that a block is not waited for any more.
+/// On drop, cancels the want for a block if no other caller waits for it.
 struct GivenUp<'a> {
     swarm: &'a Swarm,
     cid: &'a Cid,
@@ -298,7 +298,7 @@ struct GivenUp<'a> {
 
 impl Drop for GivenUp<'_> {
     fn drop(&mut self) {
-        // Where the queue is full, the clock finds out.
+        // If the queue is full, the next bitswap tick cancels the want.
         let given_up = Command::GivenUp { cid: *self.cid };
         let _ = self.swarm.shared.commands.try_send(given_up);
     }
@@ -326,7 +326,7 @@ pub(crate) async fn state(store: &Store, cid: &Cid) -> Result<State, SwarmError>
 fn dag_cbor_cid(data: &[u8]) -> Result<Cid, SwarmError> {
     let bad = |reason: String| SwarmError::NotDagCbor(reason);
     let value: Ipld = serde_ipld_dagcbor::from_slice(data).map_err(|e| bad(e.to_string()))?;
-    // The decoder lets some spellings pass that DAG-CBOR forbids; one value has one CID only.
+    // The decoder accepts some encodings that DAG-CBOR forbids; one value must have exactly one CID.
     let canonical = serde_ipld_dagcbor::to_vec(&value).map_err(|e| bad(e.to_string()))?;
     if canonical != data {
         return Err(bad("not in canonical form".into()));
@@ -348,7 +348,7 @@ fn peer_addr(peer: PeerId) -> Multiaddr {
     Multiaddr::empty().with(Protocol::P2p(peer))
 }
 
-/// The text under which the store files a CID.
+/// The version 1 form of a CID, which the store uses as its key.
 pub(crate) fn v1(cid: &Cid) -> Cid {
     Cid::new_v1(cid.codec(), *cid.hash())
 }
@@ -362,12 +362,12 @@ pub(crate) fn shard(cid: &Cid) -> String {
         .to_owned()
 }
 
-/// Where the store `dir` has a block.
+/// The path of a block's file in the store `dir`.
 pub(crate) fn block_file(dir: &Path, cid: &Cid) -> PathBuf {
     dir.join(shard(cid)).join(format!("{}.data", v1(cid)))
 }
 
-/// A block of a node that need not run, from its data directory, checked against its CID.
+/// Reads a block from a node's data directory and checks it against its CID. The node need not be running.
 ///
 /// # Errors
 /// [`io::ErrorKind::NotFound`] where it is not there, [`io::ErrorKind::InvalidData`] where it is
@@ -384,7 +384,7 @@ pub(crate) fn store_dir(data_dir: &Path) -> PathBuf {
     data_dir.join("ipfs")
 }
 
-/// Makes the names in directories last through a power failure.
+/// Syncs directories, so that their entries survive a power failure.
 pub(crate) async fn sync_dirs(dirs: Vec<PathBuf>) -> Result<(), SwarmError> {
     let sync = move || {
         dirs.iter()

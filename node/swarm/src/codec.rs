@@ -1,11 +1,11 @@
 //! Framing of requests and replies: a four-byte big-endian length, then that many bytes.
 //!
-//! The length makes "no reply" (the stream closes) differ from an empty reply, and lets an
-//! oversize frame be refused before any of it is read. What others send and read is bounded in time,
-//! and what they are in the middle of sending in size, for each connection and for all of them
-//! together: a peer that opens many streams and sends slowly, or never reads, ties up little and not for
-//! long. The first bytes of a request are not counted, so that short ones get through whatever long ones
-//! are arriving; nor are replies, which this node asked for.
+//! The length distinguishes "no reply" (the stream closes) from an empty reply, and lets an oversize frame
+//! be refused before it is read. Receiving a request and sending a reply have timeouts. Partly received
+//! requests are limited in size, per connection and in total. So a peer that opens many streams and sends
+//! slowly, or never reads, ties up little memory, and not for long. The first chunk of a request is not
+//! counted, so that short requests get through while long ones arrive. Replies are not counted either,
+//! because this node asked for them.
 
 use std::io;
 use std::sync::Arc;
@@ -17,20 +17,19 @@ use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::{StreamProtocol, request_response};
 use tokio::time::Instant;
 
-/// Read at once.
+/// Bytes per read.
 const CHUNK: usize = 8 * 1024;
-/// One connection may take one part in so many of an [`Intake`].
+/// One connection may use at most 1/`PARTS` of an [`Intake`].
 const PARTS: usize = 8;
-/// How long [`CHUNK`] may take to arrive, but for pauses: 32 KiB a second is the least.
+/// Time allowed per [`CHUNK`], on top of the allowance for pauses: a minimum of 32 KiB per second.
 const CHUNK_TIME: Duration = Duration::from_millis(250);
 
-/// Bytes of requests that are being read, all peers together.
+/// Memory budget in bytes for partly received requests, shared by all peers.
 #[derive(Clone, Debug)]
 pub(crate) struct Intake {
     limit: usize,
     taken: Arc<AtomicUsize>,
-    /// How long one reply may take to be read. While a request arrives there may be pauses of a third of
-    /// that.
+    /// Timeout for the peer to read one reply. A third of it is the allowance for pauses within a request.
     time: Option<Duration>,
 }
 
@@ -51,8 +50,8 @@ impl Intake {
         self.time.map(|time| time / 3)
     }
 
-    /// Reads the next bytes of a request, for which there is [`CHUNK_TIME`] and what is `left` of the
-    /// pauses. What comes sooner makes up for pauses before.
+    /// Reads the next bytes of a request within [`CHUNK_TIME`] plus the pause allowance that is `left`.
+    /// Bytes that arrive early restore the allowance.
     async fn next_bytes(
         &self,
         io: &mut (impl AsyncRead + Unpin),
@@ -93,7 +92,7 @@ impl Taken<'_> {
         let all = intake.taken.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let own = share.taken.fetch_add(bytes, Ordering::Relaxed) + bytes;
         self.bytes += bytes;
-        // One request fits into any share.
+        // A share always has room for one request of maximum size.
         match all <= intake.limit && own <= (intake.limit / PARTS).max(*max) {
             true => Ok(()),
             false => Err(io::Error::new(
@@ -112,8 +111,8 @@ impl Drop for Taken<'_> {
     }
 }
 
-/// What came where a request was due. What breaks the rules is handed on like a request: libp2p tells
-/// nobody of one that could not be read, and so nobody would learn who sent it.
+/// The outcome of reading a request. Violations are passed on like requests, because libp2p does not report
+/// read errors and the sender would stay unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
     /// A request.
@@ -132,8 +131,9 @@ pub(crate) struct TooLong {
     pub(crate) max: usize,
 }
 
-/// Bytes of requests that are arriving over one connection. libp2p clones the codec of the behaviour for
-/// each connection, and that one for each stream: the first clone begins a share, further ones are in it.
+/// Counts the bytes of partly received requests on one connection. libp2p clones the behaviour's codec for
+/// each connection, and that clone for each stream. The first clone starts a new count; its clones share
+/// it.
 #[derive(Debug, Default)]
 pub(crate) struct Share {
     taken: Arc<AtomicUsize>,
@@ -223,7 +223,7 @@ impl request_response::Codec for BytesCodec {
             Err(error) => match error.kind() {
                 io::ErrorKind::InvalidData => Ok(Asked::TooLong),
                 io::ErrorKind::TimedOut => Ok(Asked::Late),
-                // Breaking off is daily life.
+                // Aborted streams are normal.
                 _ => Err(error),
             },
         }
@@ -264,7 +264,7 @@ impl request_response::Codec for BytesCodec {
             if data.len() <= self.max {
                 return self.write(io, &data).await;
             }
-            // The length alone tells whoever asked why there is no more.
+            // Send only the length, so that the requester learns that the reply is too large.
             let length = u32::try_from(data.len()).unwrap_or(u32::MAX);
             io.write_all(&length.to_be_bytes()).await
         };

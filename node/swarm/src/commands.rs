@@ -28,18 +28,18 @@ use crate::peers::{PeerInfo, usable};
 use crate::reach::{ReachInfo, Scope, scope};
 use crate::scoring;
 
-/// How long it may take to listen on all interfaces.
+/// Time allowed for listeners to come up on all interfaces.
 const INTERFACES_TIME: Duration = Duration::from_millis(400);
-/// Addresses handed out to be remembered.
+/// Maximum peer addresses returned for use after a restart.
 const MAX_REMEMBERED: usize = 128;
-/// How long the names of one peer may take.
+/// Timeout for resolving all host names of one peer.
 const NAME_TIME: Duration = Duration::from_secs(10);
-/// Addresses of a peer that are tried at the same time: what it says of itself, and what is known besides.
+/// Maximum addresses of one peer dialled concurrently, both advertised and otherwise known.
 const DIALLED_AT_ONCE: NonZeroU8 = NonZeroU8::new(16).unwrap();
-/// Pause before a message that met full queues is sent again.
+/// Delay before a message is sent again after all send queues were full.
 const RESEND_AFTER: Duration = Duration::from_millis(500);
 
-/// One thing to do, with where to report.
+/// A command from the handle, with a channel for the result where there is one.
 pub(crate) enum Command {
     /// Subscribe to a topic.
     Subscribe { topic: String, answer: Answer<()> },
@@ -49,7 +49,7 @@ pub(crate) enum Command {
         data: Vec<u8>,
         answer: Answer<Vec<u8>>,
     },
-    /// Connect to whoever is at an address, or to a peer.
+    /// Connect to a given peer, or to any peer at an address.
     Dial { target: Target, answer: Answer<()> },
     /// List connected peers.
     Peers {
@@ -57,7 +57,7 @@ pub(crate) enum Command {
     },
     /// Announce content in the DHT; answered when the announcement is out.
     Provide { key: RecordKey, answer: Answer<()> },
-    /// Announce content in the public DHT, where the node is in it.
+    /// Announce content in the public DHT, if the node joined it.
     ProvidePublicly { key: RecordKey },
     /// Put a record into the DHT; answered when others have it.
     PutRecord {
@@ -79,33 +79,33 @@ pub(crate) enum Command {
     Bootstrap { peers: Vec<PeerAddr> },
     /// Consider peers found on the local network.
     Met { peers: Vec<(PeerId, Multiaddr)> },
-    /// Dial these peers, met in an earlier life, when there are no better ones.
+    /// Dial these peers from an earlier run when there are no better ones.
     Remember { peers: Vec<PeerAddr> },
     /// List addresses worth remembering.
     Remembered {
         answer: oneshot::Sender<Vec<String>>,
     },
-    /// Disconnect a peer and keep it away, for a while or for good.
+    /// Disconnect and ban a peer, temporarily or indefinitely.
     Ban {
         peer: PeerId,
         time: Option<Duration>,
         reason: String,
     },
-    /// Fetch a block, which the `named` peers are said to have, until `answer` is dropped.
+    /// Fetch a block that the `named` peers are expected to have, until `answer` is dropped.
     Fetch {
         cid: Cid,
         named: Vec<PeerId>,
         answer: oneshot::Sender<Fetched>,
     },
-    /// Want a block no longer, where nobody waits for it.
+    /// Cancel the want for a block if no caller waits for it.
     GivenUp { cid: Cid },
     /// Tell those who wait for a block that it is in the store.
     Stored { cid: Cid },
     /// Let a peer of a gated swarm in.
     Admit { peer: PeerId },
-    /// Let a peer come back.
+    /// Lift a peer's ban.
     Pardon { peer: PeerId },
-    /// List the peers kept away.
+    /// List the banned peers.
     Banned {
         answer: oneshot::Sender<Vec<Banned>>,
     },
@@ -120,7 +120,7 @@ pub(crate) struct Publish {
     pub(crate) answer: Answer<Published>,
 }
 
-/// A message that met full queues everywhere.
+/// A message to send again because all send queues were full.
 pub(crate) struct Resend {
     pub(crate) id: gossipsub::MessageId,
     pub(crate) at: Instant,
@@ -149,7 +149,7 @@ impl NodeBehaviour {
                 self.request(peer, Requested::new(data, answer));
             }
             Command::Dial { target, answer } => {
-                // With several addresses the port would be found taken only after the last has failed.
+                // With several addresses, a port conflict would only show after the last address has failed.
                 let own_port = target.addrs.len() < 2;
                 self.dial_from(target, answer, own_port);
             }
@@ -261,7 +261,7 @@ impl NodeBehaviour {
             .map_err(|e| failed(e.to_string()))
     }
 
-    /// Publishes one message; the pace has been found right.
+    /// Publishes one message. The caller has already checked the pacing.
     pub(crate) fn publish(&mut self, publish: Publish) {
         let Publish {
             topic,
@@ -302,7 +302,7 @@ impl NodeBehaviour {
         let _ = answer.send(result);
     }
 
-    /// Counts a published message and, when it is a mark, asks its receivers about it.
+    /// Counts a published message. If the pacer marks it, asks its receivers to confirm it.
     fn published(&mut self, topic: &gossipsub::TopicHash, id: &gossipsub::MessageId, bytes: usize) {
         self.counters.published.add(1);
         if let Ok(key) = Id::try_from(&id.0[..]) {
@@ -330,7 +330,7 @@ impl NodeBehaviour {
         }
     }
 
-    /// Sends messages again that met full queues, once their pause is over.
+    /// Resends the messages that found all send queues full, once their delay has passed.
     pub(crate) fn resend_due(&mut self, now: Instant) {
         while self.resend.front().is_some_and(|resend| resend.at <= now) {
             if let Some(Resend { id, answer, .. }) = self.resend.pop_front() {
@@ -419,17 +419,17 @@ impl NodeBehaviour {
         self.actions.push_back(Action::Dial(opts));
     }
 
-    /// Asks beside the network task what the names in a peer's addresses stand for.
+    /// Resolves the host names in a peer's addresses in a background task.
     fn resolve_names(&self, peer: PeerId, names: Vec<Multiaddr>) {
         let resolver = Arc::clone(&self.resolver);
         let resolved = self.resolved_sender.clone();
-        // What a stranger says of itself is no way to make this node dial itself.
+        // An address advertised by an untrusted peer must not make this node dial its own machine.
         let trusted = self.dialer.is_bootstrap(&peer);
         tokio::spawn(async move {
             let mut found = Vec::new();
             let asking = async {
                 for name in names {
-                    // A list may speak of many nodes: asked for this one, it gives no other's addresses.
+                    // A `/dnsaddr` record may list many nodes. Appending the peer id filters out the others.
                     let Ok(name) = name.with_p2p(peer) else {
                         continue;
                     };
@@ -459,11 +459,11 @@ impl NodeBehaviour {
         }
     }
 
-    /// Addresses worth remembering: those this node reached, then those peers that came by
-    /// themselves say they can be reached at.
+    /// Addresses worth remembering: first those this node dialled successfully, then those that connected
+    /// members advertise.
     fn remembered(&self) -> Vec<String> {
         let reached = self.dialer.remembered();
-        // A peer that is here says now where it listens; where it was reached once may be gone.
+        // A connected peer advertises its current addresses; one that worked earlier may be stale.
         let claimed = self
             .peers
             .iter()

@@ -15,7 +15,7 @@ use crate::names::Resolver;
 use crate::quota::PER_PEER;
 use crate::reach::Reach;
 
-/// The swarm a node joins when nothing else is said.
+/// The swarm a node joins by default.
 pub const DEFAULT_SWARM: &str = "pagi";
 
 /// Everything [`crate::start`] needs.
@@ -71,30 +71,30 @@ impl fmt::Debug for SwarmConfig {
     }
 }
 
-/// What [`crate::start_with`] takes beside [`SwarmConfig`]; everything is off by default.
+/// Options for [`crate::start_with`] in addition to [`SwarmConfig`]; everything is off by default.
 #[derive(Clone, Default)]
 pub struct SwarmOptions {
     /// How to be reached behind routers.
     pub reach: Reach,
-    /// Multiaddrs this node is to be found at, where it cannot know: a public address that a
-    /// router or a provider translates, or a host name.
+    /// External multiaddrs that the node cannot discover itself: a public address that a router or a
+    /// provider translates, or a host name.
     pub announce: Vec<String>,
     /// Multiaddrs ending in `/p2p/PEERID` of peers met in the past (see
     /// [`crate::Swarm::remembered_peers`]), dialled after the bootstrap peers and only while this
     /// node has fewer connections than it wants. Ones that cannot be used are left out.
     pub known_peers: Vec<String>,
-    /// Who answers questions about host names in addresses; the system, if nobody is given.
+    /// The resolver for host names in addresses; `None` for the system's.
     pub resolver: Option<Arc<dyn Resolver>>,
-    /// A secret all nodes of the swarm share; who does not have it cannot even begin to talk. TCP
-    /// only: the QUIC transport has no such thing.
+    /// A secret all nodes of the swarm share; a peer without it cannot connect. TCP only: the QUIC
+    /// transport does not support it.
     pub pre_shared_key: Option<Zeroizing<[u8; 32]>>,
-    /// Multiaddrs ending in `/p2p/PEERID` to enter the public IPFS DHT by; a node is not in it where
-    /// there are none. The node asks there for content that the swarm does not have, announces there
-    /// what [`crate::Swarm::provide_publicly`] is called for, and meets nodes of its swarm; the latter two
-    /// once others can reach it (see [`Reach`] and `announce`).
+    /// Bootstrap multiaddrs of the public IPFS DHT, ending in `/p2p/PEERID`; if empty, the node does not
+    /// join it. The node uses that DHT to find content that the swarm lacks, to announce content passed to
+    /// [`crate::Swarm::provide_publicly`], and to meet nodes of its swarm. The last two start once the node
+    /// is reachable (see [`Reach`] and `announce`).
     pub public_dht: Vec<String>,
-    /// Whether peers are strangers until [`crate::Swarm::admit`]: they may send requests, but get
-    /// and give no gossip, and are given no block.
+    /// Whether peers need [`crate::Swarm::admit`]. Until admitted they may send requests, but exchange no
+    /// gossip and get no blocks.
     pub gated: bool,
 }
 
@@ -111,12 +111,12 @@ impl fmt::Debug for SwarmOptions {
     }
 }
 
-/// A token bucket: so many at once, and so many per second in the long run.
+/// A token-bucket rate limit: a burst size and a sustained rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Rate {
-    /// Tokens that grow back each second.
+    /// Tokens added per second.
     pub per_second: u32,
-    /// Tokens at most.
+    /// Capacity of the bucket, in tokens.
     pub burst: u32,
 }
 
@@ -130,15 +130,15 @@ pub struct SwarmLimits {
     /// Gossip messages (and, separately, requests) waiting for the application; the same number
     /// again may wait inside, and beyond that the newest is dropped and counted.
     pub inbound_queue: usize,
-    /// Gossip messages of one author handed out and not yet judged; beyond that, or beyond as many as
-    /// there are places left in `inbound_queue`, its newest is dropped, so that nobody fills the queue.
-    /// Honest authors wait until what they sent has arrived.
+    /// Gossip messages of one author that may await a verdict. The free slots in `inbound_queue` are a
+    /// second limit. Beyond either, the author's newest message is dropped, so that no author fills the
+    /// queue. Honest authors wait until their messages have arrived.
     pub max_waiting_per_author: usize,
-    /// Bytes of gossip handed out and not yet judged; beyond that the newest is dropped.
+    /// Bytes of gossip that may await a verdict; beyond that the newest message is dropped.
     pub max_inbound_bytes: usize,
     /// Largest request and largest reply, in bytes.
     pub max_request_bytes: usize,
-    /// Connections in total; further ones are refused. A quarter of them is for those this node dials.
+    /// Connections in total; further ones are refused. A quarter is reserved for outbound connections.
     pub max_connections: u32,
     /// Connections with one peer: TCP and QUIC dialled from both sides at once, and one through a
     /// relay that is being replaced.
@@ -149,36 +149,36 @@ pub struct SwarmLimits {
     pub max_pending_connections: u32,
     /// Requests under way with one peer, both directions together.
     pub max_streams_per_peer: usize,
-    /// Bytes of requests handed out and not yet answered; beyond that the newest is dropped.
+    /// Bytes of requests that may await the application's reply; beyond that the newest is dropped.
     pub max_pending_request_bytes: usize,
-    /// Resident memory of the process, in bytes, beyond which no further inbound connection is
-    /// accepted; `None` for no limit. Without effect on systems that do not tell.
+    /// Resident memory of the process, in bytes, beyond which inbound connections are refused; `None` for
+    /// no limit. Has no effect on systems that do not report memory use.
     pub max_memory_bytes: Option<u64>,
-    /// Gossip messages from one peer on one topic. The excess is ignored; when there is much of it and
-    /// the peer itself wrote it, or it is several times as much, the peer is banned for a time. Own
-    /// messages wait so as to stay below the same rate. An author heard through others gets a quarter
-    /// of it.
+    /// Rate limit for gossip from one peer on one topic. The excess is ignored. The peer is banned for a
+    /// time if it far exceeds the rate with its own messages, or forwards several times the rate. This node
+    /// paces its own messages to stay below the rate. An author whose messages arrive through other peers
+    /// gets a quarter of it.
     pub gossip_rate: Option<Rate>,
     /// Requests from one peer; the excess is closed without a reply.
     pub request_rate: Option<Rate>,
-    /// Whether nodes of the same machine are spared `max_connections_per_ip`, `gossip_rate` and
+    /// Whether nodes on the same machine are exempt from `max_connections_per_ip`, `gossip_rate` and
     /// `request_rate`.
     pub spare_loopback: bool,
-    /// How long a message is remembered once it was taken in, in seconds; a copy that comes later
-    /// passes for a new message. To be as long as the application takes a message for fresh.
+    /// How long an accepted message is remembered, in seconds; a later copy counts as a new message. Should
+    /// cover the time for which the application treats a message as fresh.
     pub seen_seconds: u32,
-    /// Messages remembered in that time; twice as many are held in memory at most, 16 bytes each
-    /// beside what the table takes. When more come, the earliest are forgotten.
+    /// Messages remembered within `seen_seconds`. Up to twice as many ids are held in memory, 16 bytes each
+    /// plus table overhead. When more arrive, the oldest are forgotten.
     pub seen_messages: usize,
     /// How long gossipsub itself remembers all it saw, valid or not, in seconds.
     pub duplicate_seconds: u32,
-    /// Blocks one peer may want at once over bitswap; it is parted with when it wants more.
+    /// Blocks one peer may want at once over bitswap; a peer that wants more is disconnected.
     pub max_wants_per_peer: usize,
     /// Records of others kept in the DHT; 4 KiB each at most.
     pub max_dht_records: usize,
-    /// Announcements of content by others kept in the DHT; one peer gets 1,024 of them.
+    /// Provider records of other peers kept in the DHT; at most 1,024 per peer.
     pub max_dht_provided: usize,
-    /// Peers to be connected with; below that, peers learned from others are dialled.
+    /// Target number of connected peers; below it, peers learned from others are dialled.
     pub target_peers: usize,
 }
 
@@ -218,9 +218,9 @@ impl Default for SwarmLimits {
     }
 }
 
-/// Bounds that are the same on every node, beside [`SwarmLimits`]: blocks that all peers together may
-/// want at once, bytes of blocks nobody asked for that one may send before it counts as an offence, and
-/// keys of one peer kept in the DHT.
+/// Limits that are the same on every node, in addition to [`SwarmLimits`]: blocks that all peers together
+/// may want at once, bytes of unrequested blocks that a peer may send before it counts as an offence, and
+/// DHT keys kept per peer.
 pub const FIXED_LIMITS: [(&str, usize); 3] = [
     ("max_wants", MAX_WANTS),
     ("max_unasked_bytes", MAX_UNASKED),

@@ -1,5 +1,5 @@
-//! The behaviour's part in the swarm's DHT: whose announcements and records are kept, and what comes of
-//! searches.
+//! The behaviour's part in the swarm's DHT: which announcements and records are stored, and how query
+//! results are handled.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ use crate::{
     whereabouts::{BadRecord, LIFETIME, check},
 };
 
-/// What a record that no honest node keeps says about the peer that brought it, in messages too many.
+/// Penalty for sending an invalid record, counted as this many messages over the rate limit.
 const BAD_RECORD: u32 = 20;
 
 /// Why a record is not kept.
@@ -62,7 +62,7 @@ pub(crate) fn announce<T: PartialEq>(
     }
 }
 
-/// What was announced, and whether anybody heard it.
+/// The announced key, and whether the announcement reached any peer.
 pub(crate) fn told<'a>(
     result: &'a kad::AddProviderResult,
     stats: &kad::QueryStats,
@@ -176,22 +176,21 @@ impl NodeBehaviour {
             };
             let _ = answer.send(result);
         } else if let Some(Query::Provide(answer)) = query {
-            // Time running out after some peers were told is success enough; the announcement is
-            // repeated anyway.
+            // A timeout after reaching some peers counts as success; the announcement is repeated anyway.
             let _ = answer.send(Ok(()));
         }
     }
 
-    /// Announces what nobody heard of yet, and all that is here once this node is alone no longer.
+    /// Sends announcements that have reached no peer yet, and all of them when the node has peers again.
     pub(crate) fn announce_due(&mut self, now: Instant) {
         let kad = &mut self.net.kad;
-        // Whom it knew stays in the routing table when gone.
+        // The routing table alone is not enough: disconnected peers stay in it.
         let here =
             self.counters.connected.get() > 0 && kad.kbuckets().any(|bucket| !bucket.is_empty());
         announce(kad, &mut self.announcer, here.then_some(()), None, now);
     }
 
-    /// Keeps a record that another node brought, if it is what it should be.
+    /// Validates and stores a record from another node.
     fn keep_record(&mut self, source: PeerId, mut record: Record) -> Result<(), NotKept> {
         let (now, time) = (Instant::now(), now_ms());
         let new = check(&record.key, &record.value, time)?;
@@ -229,7 +228,7 @@ impl NodeBehaviour {
         self.queries.insert(id, Query::Get(found));
     }
 
-    /// Removes records that others brought, unless somebody else did as well.
+    /// Removes evicted or expired records, unless this node published them or another peer also sent them.
     fn remove_records(&mut self, gone: Vec<Entry>) {
         let own = Some(self.local);
         let store = self.net.kad.store_mut();
@@ -241,7 +240,7 @@ impl NodeBehaviour {
         }
     }
 
-    /// Forgets what is over.
+    /// Removes expired records.
     pub(crate) fn forget_records(&mut self, now: Instant) {
         for (peer, key) in self.provided.expire(now).into_iter().flatten() {
             self.net.kad.store_mut().remove_provider(&key, &peer);

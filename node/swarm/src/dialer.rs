@@ -15,21 +15,21 @@ use crate::names::is_named;
 
 /// Longest pause between two attempts.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
-/// How long an attempt may take before it counts as neither failed nor succeeded.
+/// After this time an attempt without a result no longer counts as in progress.
 const ATTEMPT: Duration = Duration::from_secs(15);
-/// Peers remembered; beyond that, unreachable ones are forgotten first.
+/// Maximum known peers; beyond that, unreachable ones are forgotten first.
 const MAX_KNOWN: usize = 512;
 /// Addresses remembered for one peer.
 const MAX_ADDRS: usize = 8;
 /// Failures in a row after which a learned peer is forgotten.
 const MAX_FAILURES: u32 = 6;
-/// Pause after so many failures of a peer that was reached once: it may come back.
+/// Retry delay after more than `MAX_FAILURES` failures, for a peer that was once reached and may come back.
 const LONG_PAUSE: Duration = Duration::from_secs(600);
 /// Head start of bootstrap peers before remembered ones.
 const REMEMBERED_AFTER: Duration = Duration::from_secs(2);
-/// Peers handed out to be remembered.
+/// Maximum peers returned for use after a restart.
 const MAX_REMEMBERED: usize = 64;
-/// How long a node of another swarm is left alone.
+/// How long a node of another swarm is not dialled.
 const QUARANTINE: Duration = Duration::from_secs(600);
 
 /// Whom to dial, with the addresses to try.
@@ -46,10 +46,10 @@ pub(crate) struct Dialer {
 #[derive(Debug)]
 struct Known {
     addrs: Vec<Multiaddr>,
-    /// What the names among the addresses stood for when last asked.
+    /// The latest results of resolving the host names in `addrs`.
     resolved: Vec<Multiaddr>,
     bootstrap: bool,
-    /// Known from an earlier life only.
+    /// Known only from an earlier run.
     remembered: bool,
     connected: bool,
     /// An address this node reached the peer at, and when last.
@@ -102,7 +102,7 @@ impl Dialer {
         }
     }
 
-    /// Adds a peer met in an earlier life. It is tried after the others.
+    /// Adds a peer from an earlier run. It is tried after the others.
     pub(crate) fn remember(&mut self, peer: PeerId, addr: Multiaddr, now: Instant) {
         if peer == self.local || self.known.len() >= MAX_KNOWN / 2 {
             return;
@@ -219,13 +219,13 @@ impl Dialer {
             pause(known.failures)
         };
         known.next = known.next.max(now + pause);
-        // One of an earlier life stays: it may be this node that has no network yet.
+        // Keep peers from an earlier run: this node itself may have no network yet.
         if often && !known.connected && !known.remembered && known.proven.is_none() {
             self.known.remove(&peer);
         }
     }
 
-    /// Tries whom it failed to reach at once: this node may be in another network now.
+    /// Resets the backoff of all unreachable peers: this node may be on another network now.
     pub(crate) fn begin_anew(&mut self, now: Instant) {
         for known in self.known.values_mut() {
             if known.failures > 0 && !known.connected {
@@ -234,7 +234,7 @@ impl Dialer {
         }
     }
 
-    /// Leaves a peer alone for a good while: it belongs to another swarm.
+    /// Stops dialling a peer for `QUARANTINE`, because it belongs to another swarm.
     pub(crate) fn quarantine(&mut self, peer: PeerId, now: Instant) {
         if self.known.len() >= MAX_KNOWN && !self.known.contains_key(&peer) {
             self.make_room();
@@ -245,7 +245,7 @@ impl Dialer {
         known.failures = 0;
     }
 
-    /// Addresses known for a peer, names replaced by what they last stood for.
+    /// A peer's known addresses, with host names replaced by their last resolved addresses.
     pub(crate) fn addrs(&self, peer: &PeerId) -> Vec<Multiaddr> {
         let Some(known) = self.known.get(peer) else {
             return Vec::new();
@@ -254,7 +254,7 @@ impl Dialer {
         numbers.chain(&known.resolved).cloned().collect()
     }
 
-    /// Records what the names in a peer's addresses stand for now.
+    /// Records the resolved addresses of a peer's host names.
     pub(crate) fn resolved(&mut self, peer: PeerId, addrs: Vec<Multiaddr>) {
         if let Some(known) = self.known.get_mut(&peer) {
             known.resolved = addrs;
@@ -289,15 +289,15 @@ impl Dialer {
     }
 }
 
-/// Where a peer stands in the order of this node: another order at each node, so that not all dial the
-/// same few.
+/// A peer's position in this node's dial order. The order differs per node, so that not all nodes dial the
+/// same few peers.
 fn turn(local: &PeerId, peer: &PeerId) -> u64 {
     let mut hasher = DefaultHasher::new();
     (local, peer).hash(&mut hasher);
     hasher.finish()
 }
 
-/// The pause after so many failures in a row.
+/// The backoff after `failures` consecutive failures.
 fn pause(failures: u32) -> Duration {
     Duration::from_secs(1 << failures.min(6)).min(MAX_PAUSE)
 }

@@ -25,7 +25,7 @@ use crate::commands::Command;
 
 /// Time for a new connection to agree on encryption and multiplexing.
 const UPGRADE_TIME: Duration = Duration::from_secs(10);
-/// Orders waiting for the task.
+/// Capacity of the task's command queue.
 const ORDERS: usize = 16;
 
 type Transports = Boxed<(PeerId, StreamMuxerBox)>;
@@ -43,11 +43,11 @@ struct Whole {
 /// How the swarm is to run.
 pub(crate) struct Setting {
     pub(crate) limits: connection_limits::ConnectionLimits,
-    /// Whether relays may lead to others, and others here.
+    /// Whether this node can dial and be reached through relays.
     pub(crate) relay_client: bool,
-    /// Only peers with the same secret understand this node. QUIC would go past it and is off.
+    /// The pre-shared key that peers need in order to connect. QUIC would bypass it and is then disabled.
     pub(crate) secret: Option<PreSharedKey>,
-    /// Who is told of peers on the local network; `None` for no mDNS.
+    /// Where peers found on the local network are reported; `None` disables mDNS.
     pub(crate) met: Option<mpsc::Sender<Command>>,
     pub(crate) config: swarm::Config,
 }
@@ -69,7 +69,7 @@ impl Driver {
     /// Starts the task. Must be called inside a tokio runtime.
     ///
     /// # Errors
-    /// What keys or mDNS fail with.
+    /// Errors from setting up the keys or mDNS.
     pub(crate) fn start(
         keypair: &Keypair,
         node: NodeBehaviour,
@@ -103,7 +103,7 @@ impl Driver {
     /// Listens on an address, and waits until the listener names one that others can use.
     ///
     /// # Errors
-    /// What the listener fails with, or `NotConnected` after the end.
+    /// The listener's error, or `NotConnected` after shutdown.
     pub(crate) async fn listen(&self, addr: Multiaddr) -> io::Result<()> {
         self.ask(|answer| Order::Listen { addr, answer }).await?
     }
@@ -111,14 +111,14 @@ impl Driver {
     /// The addresses this node listens on.
     ///
     /// # Errors
-    /// `NotConnected` after the end.
+    /// `NotConnected` after shutdown.
     pub(crate) async fn addresses(&self) -> io::Result<Vec<Multiaddr>> {
         self.ask(Order::Addresses).await
     }
 
     /// Ends the task, and with it all connections.
     pub(crate) async fn end(&self) {
-        // No task is as good as one that ends.
+        // Sending fails only if the task has already ended.
         let _ = self.0.send(Order::End).await;
     }
 
@@ -163,7 +163,7 @@ fn transports(
         .boxed())
 }
 
-/// Runs the swarm until it is told to end, or nobody can tell it anything any more.
+/// Runs the swarm until it receives `Order::End` or all handles are dropped.
 async fn run(
     mut swarm: swarm::Swarm<Whole>,
     mut orders: mpsc::Receiver<Order>,
@@ -203,7 +203,7 @@ async fn run(
             ),
             SwarmEvent::Behaviour(WholeEvent::Mdns(mdns::Event::Discovered(peers))) => {
                 if let Some(met) = &met {
-                    // When the queue is full the next round of mDNS says it again.
+                    // If the queue is full, the next mDNS round reports the peers again.
                     let _ = met.try_send(Command::Met { peers });
                 }
                 continue;

@@ -32,7 +32,7 @@ impl Gate {
             .is_none_or(|admitted| admitted.contains(peer))
     }
 
-    /// Lets a peer in; whether that is news.
+    /// Admits a peer. Returns whether it was newly admitted.
     pub(crate) fn admit(&mut self, peer: PeerId) -> bool {
         self.admitted
             .as_mut()

@@ -29,9 +29,9 @@ use crate::{
     whereabouts::{self, Whereabouts},
 };
 
-/// How long [`Swarm::shutdown`] waits for the block store to be let go.
+/// How long [`Swarm::shutdown`] waits for the block store's lock to be released.
 const SHUTDOWN_TIME: Duration = Duration::from_secs(5);
-/// Time to learn what a name in one of several addresses stands for.
+/// Timeout for resolving the host name in one of a peer's addresses.
 const NAME_TIME: Duration = Duration::from_secs(3);
 
 /// What became of a published message.
@@ -42,8 +42,7 @@ pub enum Published {
     Sent,
     /// No connected peer subscribes to the topic; it went nowhere and may be published again.
     NoPeers,
-    /// The same content was published or taken in on this topic lately, within
-    /// [`SwarmLimits::seen_seconds`].
+    /// The same content was published or accepted on this topic within [`SwarmLimits::seen_seconds`].
     Duplicate,
 }
 
@@ -68,7 +67,7 @@ pub(crate) struct Shared {
     pub(crate) content: content::State,
 }
 
-/// What there is while the node runs.
+/// State that exists only while the node runs.
 #[derive(Clone)]
 pub(crate) struct Running {
     pub(crate) store: Store,
@@ -138,8 +137,8 @@ impl Swarm {
         self.publish_by(&self.shared.publishes, topic, data).await
     }
 
-    /// As [`Swarm::publish`], before all that waits there, whether receivers lag behind or not: for the
-    /// few small messages that are worth nothing later.
+    /// As [`Swarm::publish`], but skips the queue and does not wait for slow receivers. For the few small
+    /// messages that are useless if delayed.
     ///
     /// # Errors
     /// As [`Swarm::publish`].
@@ -250,8 +249,8 @@ impl Swarm {
         Err(last)
     }
 
-    /// Says in the swarm's DHT, for a day, that a DID is to be found at this node. To be said again in
-    /// good time, and when the addresses have changed.
+    /// Publishes a record in the swarm's DHT, valid for a day, that a DID is reachable at this node. Call
+    /// it again before the record expires, and when the addresses change.
     ///
     /// # Errors
     /// [`SwarmError::NotPut`] when no other node keeps it, or [`SwarmError::Closed`] after shutdown.
@@ -327,8 +326,8 @@ impl Swarm {
         self.ban_peer(peer_id, None, "").await
     }
 
-    /// Like [`Swarm::block_peer`], for `time` only; `None` is until the end of the process. `reason` is
-    /// what [`Swarm::banned`] tells of it. Of several bans the one that ends last counts.
+    /// Like [`Swarm::block_peer`], but only for `time`; `None` means until the process exits.
+    /// [`Swarm::banned`] reports `reason`. Of several bans the one that ends last applies.
     ///
     /// # Errors
     /// [`SwarmError::BadPeerId`], or [`SwarmError::Closed`] after shutdown.
@@ -343,7 +342,7 @@ impl Swarm {
         self.send(Command::Ban { peer, time, reason }).await
     }
 
-    /// Takes a [`Swarm::block_peer`] or [`Swarm::ban_peer`] back.
+    /// Undoes [`Swarm::block_peer`] or [`Swarm::ban_peer`].
     ///
     /// # Errors
     /// [`SwarmError::BadPeerId`], or [`SwarmError::Closed`] after shutdown.
@@ -367,7 +366,7 @@ impl Swarm {
         &self.shared.limits
     }
 
-    /// The peers that are kept away, by peer id.
+    /// The banned peers, sorted by peer id.
     ///
     /// # Errors
     /// [`SwarmError::Closed`] after shutdown.
@@ -375,9 +374,9 @@ impl Swarm {
         self.ask(|answer| Command::Banned { answer }).await
     }
 
-    /// Multiaddrs ending in `/p2p/PEERID` of peers worth dialling after a restart (see
-    /// [`crate::SwarmOptions::known_peers`]): up to 128, those this node itself reached first,
-    /// connected and latest ones before others, then those that connected members claim.
+    /// Up to 128 multiaddrs, ending in `/p2p/PEERID`, of peers worth dialling after a restart (see
+    /// [`crate::SwarmOptions::known_peers`]). Addresses this node dialled successfully come first, starting
+    /// with connected and recent peers. Addresses advertised by connected members follow.
     ///
     /// # Errors
     /// [`SwarmError::Closed`] after shutdown.
@@ -393,9 +392,9 @@ impl Swarm {
         self.ask(|answer| Command::Reach { answer }).await
     }
 
-    /// Announces in the swarm's DHT that this node has a block; where nobody is there to hear it, as soon
-    /// as somebody comes. The announcement is kept in memory and repeated twice a day until the process
-    /// ends: announce again after a start.
+    /// Announces in the swarm's DHT that this node has a block. If there are no peers, it is announced as
+    /// soon as one connects. The announcement is kept in memory and repeated twice a day until the process
+    /// exits: announce again after a restart.
     ///
     /// # Errors
     /// [`SwarmError::NotFound`] when the block is not here, [`SwarmError::Provide`] when too much
@@ -416,9 +415,9 @@ impl Swarm {
             })
     }
 
-    /// Announces in the public IPFS DHT that this node has a block, where its options say that it is
-    /// in there; does nothing otherwise. That happens once others can reach this node, when its addresses
-    /// change, and twice a day until the process ends.
+    /// Announces in the public IPFS DHT that this node has a block; does nothing if the node has not joined
+    /// that DHT. The announcement is sent once the node is reachable, when its addresses change, and twice
+    /// a day until the process exits.
     ///
     /// # Errors
     /// [`SwarmError::NotFound`] when the block is not here, or [`SwarmError::Closed`] after shutdown.
@@ -482,8 +481,8 @@ impl Swarm {
         running.driver.end().await;
         drop(running);
         let gone = async {
-            // The channel closes when the task has dropped the behaviour. The lock on the store goes
-            // with the last call that still reads from it.
+            // The channel closes when the task has dropped the behaviour. The store's lock is released when
+            // the last call that reads from it ends.
             self.shared.commands.closed().await;
             while !store_is_free(&self.shared.store_dir) {
                 tokio::time::sleep(Duration::from_millis(5)).await;

@@ -43,13 +43,13 @@ pub enum PeerEvent {
         /// Its peer id.
         peer_id: String,
     },
-    /// This node gave up the last connection with such a peer because it has enough of them. The peer
-    /// is there as before.
+    /// This node closed its last connection with such a peer because it has enough connections. The peer is
+    /// still online.
     Parted {
         /// Its peer id.
         peer_id: String,
     },
-    /// A peer misbehaved so much that it is kept away for a while.
+    /// A peer was temporarily banned for misconduct.
     Banned {
         /// Its peer id.
         peer_id: String,
@@ -87,7 +87,7 @@ pub struct Verdict {
     feedback: mpsc::UnboundedSender<Feedback>,
     id: MessageId,
     forwarder: PeerId,
-    /// Its author, if it is counted among the author's that wait.
+    /// The author, if the message counts against the author's queue share.
     author: Option<PeerId>,
     bytes: usize,
     acceptance: MessageAcceptance,
@@ -110,13 +110,13 @@ impl Verdict {
         }
     }
 
-    /// Counts the message among those of `author` that wait.
+    /// Records that the message counts against the queue share of `author`.
     pub(crate) fn of(mut self, author: PeerId) -> Self {
         self.author = Some(author);
         self
     }
 
-    /// Among whose waiting messages it is counted.
+    /// The author whose queue share the message counts against.
     pub(crate) fn author(&self) -> Option<PeerId> {
         self.author
     }
@@ -134,7 +134,7 @@ impl Verdict {
         self.acceptance = MessageAcceptance::Accept;
     }
 
-    /// The message is invalid: do not forward it, and hold it against the peers that sent it.
+    /// The message is invalid: do not forward it, and penalise the peers that sent it.
     pub fn reject(mut self) {
         self.acceptance = MessageAcceptance::Reject;
     }
@@ -195,7 +195,7 @@ impl Reply {
     }
 
     /// Sends the reply. A reply larger than the swarm's `max_request_bytes` is not sent; the peer
-    /// sees the request closed.
+    /// gets `TooLarge`.
     pub fn send(mut self, data: Vec<u8>) {
         if let Some(channel) = self.channel.take() {
             self.data = data;
@@ -216,14 +216,14 @@ impl Reply {
 
 impl Drop for Reply {
     fn drop(&mut self) {
-        // Not answered: what the request took is free again.
+        // Not answered: release the request's share of the memory budget.
         if self.channel.take().is_some() {
             self.report(None);
         }
     }
 }
 
-/// What the application says about things it was given.
+/// The application's verdicts and replies.
 ///
 /// It travels over an unbounded channel because a dropped verdict cannot wait; it holds at most
 /// one entry for each message or request handed out, and those are bounded.
@@ -236,7 +236,7 @@ pub(crate) enum Feedback {
         bytes: usize,
         acceptance: MessageAcceptance,
     },
-    /// The end of a request of so many `bytes`, with or without an answer.
+    /// A request of size `bytes` is finished, with or without a reply.
     Reply {
         channel: Option<ResponseChannel<Vec<u8>>>,
         id: InboundRequestId,

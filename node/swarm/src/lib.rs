@@ -29,16 +29,16 @@
 //! | `behaviour.rs`, `commands.rs`, `events.rs`, `dht.rs` | the libp2p behaviour and its reactions |
 //! | `public.rs` | the public IPFS DHT, where the user joined it |
 //! | `nat.rs` | the behaviour's part in getting through routers: relays, hole punching, dial-back |
-//! | `dialer.rs`, `trim.rs`, `relays.rs` | whom to dial when; which connections to give up; whom to ask to relay (all pure) |
-//! | `pace.rs`, `limiter.rs`, `admission.rs` | how fast to publish; how much a peer may send; who may connect, and who is kept away (all pure) |
-//! | `misbehaviour.rs`, `request_slots.rs` | how often a peer misbehaved; how many of its requests are answered at once |
+//! | `dialer.rs`, `trim.rs`, `relays.rs` | whom to dial when; which connections to close; relay choice (pure) |
+//! | `pace.rs`, `limiter.rs`, `admission.rs` | publish pacing; rate limits; connection limits, bans (pure) |
+//! | `misbehaviour.rs`, `request_slots.rs` | offences per peer; limits on concurrent requests |
 //! | `watched.rs` | what a peer sends, counted before gossipsub works on it |
-//! | `announcer.rs` | what a DHT is still to be told that this node has (pure) |
+//! | `announcer.rs` | when to send provider announcements to a DHT (pure) |
 //! | `names.rs`, `whereabouts.rs` | host names in addresses; where a DID is to be found |
-//! | `seen.rs`, `shares.rs`, `quota.rs` | which messages were there before; whose may wait how many; how much of the DHT one peer may fill (all pure) |
-//! | `gate.rs`, `members.rs` | who is let in, where that is not everybody (pure); a protocol deaf to the others |
+//! | `seen.rs`, `shares.rs`, `quota.rs` | replay detection; queue share per author; DHT quota per peer (pure) |
+//! | `gate.rs`, `members.rs` | admitted peers of a gated swarm (pure); a wrapper that ignores all others |
 //! | `memory.rs` | how much memory the process uses |
-//! | `peers.rs`, `scoring.rs`, `protocol.rs`, `codec.rs`, `sole.rs` | connected peers, score weights, protocol names, framing, a shareable behaviour |
+//! | `peers.rs`, `scoring.rs`, `protocol.rs`, `codec.rs` | connected peers, score weights, protocol names, framing |
 
 mod admission;
 mod announcer;

@@ -1,17 +1,16 @@
 //! How much one peer may send. Pure: time comes in as an argument.
 //!
-//! Each peer has a token bucket for requests and one for gossip on each topic. What exceeds them is
-//! dropped by the caller and remembered here as an offence; offences fade, and while there are many
-//! the peer's gossip score falls until the node parts with it. A peer that reconnects finds its
-//! buckets as it left them.
+//! Each peer has a token bucket for requests and one for gossip on each topic. The caller drops the excess,
+//! and it is recorded here as an offence. Offences decay; while there are many, the peer's gossip score
+//! falls until the node disconnects it. Reconnecting does not reset a peer's buckets.
 //!
-//! Honest peers pass on what others wrote, and must not pay for it. So what a peer forwards is an
-//! offence only at [`FORWARDED`] times the rate, and every node passes on so little that an honest
-//! one stays below that: each author, each forwarder's unknown authors and the topic as a whole have
-//! buckets of their own, whose excess is dropped and held against nobody. A topic takes [`TOPIC`] times
-//! the rate of a peer, so that no peer can fill it alone. Beside that each peer has two equal shares of
-//! half a peer's rate: one for what it says itself, whatever it passes on, and one for quiet authors while
-//! the topic is full. With them a node passes on [`TOPIC`] + 1 times the rate at most, which is below
+//! Honest peers forward other authors' messages and must not be penalised for it. So forwarding is an
+//! offence only above [`FORWARDED`] times the rate, and every node limits what it forwards to stay below
+//! that. For this there are buckets per author, per forwarder for unknown authors, and per topic; their
+//! excess is dropped without penalty. A topic allows [`TOPIC`] times a peer's rate, so that no peer can
+//! fill it alone. In addition there are two reserves of half a peer's rate, each split equally among the
+//! peers: one for a peer's own messages, however much it forwards, and one for quiet authors while the
+//! topic is full. In total a node forwards at most [`TOPIC`] + 1 times the rate, which is below
 //! [`FORWARDED`].
 
 use std::{
@@ -29,13 +28,13 @@ const WEIGHT: f64 = 0.5;
 /// Most points a peer can lose here; well below the graylist threshold, so that no other merit
 /// outweighs it.
 const MAX_LOSS: f64 = 250.0;
-/// Offences remembered at most: what a peer has to sit out is bounded.
+/// Cap on a peer's offence count, so that its recovery time is bounded.
 const MAX_OFFENCES: f64 = 1000.0;
 /// After this long half of the offences are forgotten.
 const HALF_LIFE: Duration = Duration::from_secs(60);
-/// An author not heard for so long is a stranger again.
+/// An author with no message for this long counts as unknown again.
 const AUTHOR_KEPT: Duration = Duration::from_secs(3600);
-/// Peers remembered; beyond that, the one that was quiet longest is forgotten.
+/// Maximum peers tracked; beyond that, the least recently seen is evicted.
 const MAX_PEERS: usize = 4096;
 /// Topics with a bucket of their own for one peer; further topics share one.
 const MAX_TOPICS: usize = 64;
@@ -43,16 +42,16 @@ const MAX_TOPICS: usize = 64;
 const FORWARDED: u32 = 4;
 /// What all peers together may send on a topic, as a multiple of the rate.
 const TOPIC: u32 = 2;
-/// An author that is heard through others gets one part in so many of a peer's rate.
+/// An author whose messages are forwarded by others gets 1/`AUTHOR_PART` of a peer's rate.
 const AUTHOR_PART: u32 = 4;
-/// An author is quiet while it has this part of what it may say at once.
+/// An author counts as quiet while its bucket is at least this full, as a fraction of the burst size.
 const QUIET: f64 = 0.75;
-/// Authors never heard before that one peer may bring.
+/// Rate limit for messages of unknown authors that one peer forwards.
 const STRANGERS: Rate = Rate {
     per_second: 20,
     burst: 400,
 };
-/// Where topics beyond [`MAX_TOPICS`] are counted; no topic can be named so.
+/// Key of the bucket shared by topics beyond [`MAX_TOPICS`]; no real topic has this name.
 const OTHER_TOPICS: &str = "";
 
 /// A token bucket.
@@ -96,7 +95,7 @@ pub(crate) struct Limiter<P> {
     gossip: Option<Rate>,
     requests: Option<Rate>,
     peers: HashMap<P, Usage>,
-    /// Authors heard through others.
+    /// Authors whose messages were forwarded by other peers.
     authors: HashMap<P, Author>,
     /// All gossip of a topic together.
     topics: HashMap<String, Bucket>,
@@ -113,11 +112,11 @@ struct Author {
 struct Lane {
     all: Bucket,
     forwarded: Bucket,
-    /// What the peer says itself.
+    /// The peer's own messages.
     said: Bucket,
-    /// For that, while the peer brings much of others or the topic is full.
+    /// Reserve for the peer's own messages while it forwards a lot or the topic is full.
     own: Bucket,
-    /// For quiet authors whose messages it brings.
+    /// Reserve for messages of quiet authors that the peer forwards.
     quiet: Bucket,
 }
 
@@ -154,7 +153,7 @@ struct Usage {
     strangers: Bucket,
     requests: Option<Bucket>,
     offences: f64,
-    /// Offences ever, for display.
+    /// Total offences without decay, for display.
     total: u64,
     faded: Instant,
     seen: Instant,
@@ -208,8 +207,8 @@ impl<P: Copy + Eq + Hash> Limiter<P> {
         }
     }
 
-    /// Counts a gossip message that `peer` brought and `author` wrote, while `peers` peers are
-    /// connected; false when it is one too many.
+    /// Counts a gossip message by `author` received from `peer`, while `peers` peers are connected. Returns
+    /// false if it exceeds a limit.
     pub(crate) fn message(
         &mut self,
         peer: P,
@@ -257,8 +256,8 @@ impl<P: Copy + Eq + Hash> Limiter<P> {
         self.usage(peer, now).lane(topic, rate, now)
     }
 
-    /// Counts a message that `peer` brought though it was taken in before: whoever wrote it, and what
-    /// others say on the topic, have no part in it. False when it is one too many.
+    /// Counts a replayed message against `peer` only, not against its author or the topic. Returns false if
+    /// it exceeds the limit.
     pub(crate) fn repeated(&mut self, peer: P, topic: &str, now: Instant) -> bool {
         let Some(rate) = self.gossip else {
             return true;
@@ -272,8 +271,8 @@ impl<P: Copy + Eq + Hash> Limiter<P> {
         within
     }
 
-    /// Counts a message of an author who is not its forwarder: whether it said little lately, or `None`
-    /// where it says too much.
+    /// Counts a forwarded message against its author. Returns whether the author is quiet, or `None` if it
+    /// exceeds its limit.
     fn author(&mut self, author: P, rate: Rate, now: Instant) -> Option<bool> {
         let rate = part(rate, AUTHOR_PART);
         if self.authors.len() >= MAX_PEERS && !self.authors.contains_key(&author) {
@@ -291,7 +290,7 @@ impl<P: Copy + Eq + Hash> Limiter<P> {
         taken.then_some(known.bucket.tokens >= QUIET * f64::from(rate.burst))
     }
 
-    /// Counts a message of a topic, whoever sent it.
+    /// Counts a message against the topic's overall limit.
     fn topic(&mut self, topic: &str, rate: Rate, now: Instant) -> bool {
         let rate = times(rate, TOPIC);
         let topic = match self.topics.len() < MAX_TOPICS || self.topics.contains_key(topic) {
@@ -306,24 +305,24 @@ impl<P: Copy + Eq + Hash> Limiter<P> {
             .is_none_or(|bucket| bucket.take(rate, now))
     }
 
-    /// Holds something else against a peer, as much as so many messages too many.
+    /// Penalises a peer for another offence, counted as `weight` messages over the limit.
     pub(crate) fn fault(&mut self, peer: P, weight: u32, now: Instant) {
         self.usage(peer, now).offend(weight, now);
     }
 
-    /// Forgets what is held against a peer.
+    /// Forgets a peer's offences and buckets.
     pub(crate) fn pardon(&mut self, peer: &P) {
         self.peers.remove(peer);
     }
 
-    /// Whether a peer is as bad as it gets here, whatever its merits.
+    /// Whether a peer has the maximum penalty, regardless of the rest of its score.
     pub(crate) fn hopeless(&self, peer: &P) -> bool {
         self.peers
             .get(peer)
             .is_some_and(|usage| score(usage.offences) <= -MAX_LOSS)
     }
 
-    /// Counts a request of a peer; false when it is one too many.
+    /// Counts a peer's request. Returns false if it exceeds the limit.
     pub(crate) fn request(&mut self, peer: P, now: Instant) -> bool {
         let Some(rate) = self.requests else {
             return true;
@@ -351,7 +350,7 @@ impl<P: Copy + Eq + Hash> Limiter<P> {
         usage
     }
 
-    /// How many messages and requests of a peer were too many, ever.
+    /// A peer's total offences, without decay.
     pub(crate) fn offences(&self, peer: &P) -> u64 {
         self.peers.get(peer).map_or(0, |usage| usage.total)
     }
@@ -368,7 +367,7 @@ impl<P: Copy + Eq + Hash> Limiter<P> {
             .collect()
     }
 
-    /// Forgets peers of whom nothing is left to remember.
+    /// Forgets peers whose buckets have refilled and whose offences have decayed, and inactive authors.
     pub(crate) fn sweep(&mut self, now: Instant) {
         let (gossip, requests) = (self.gossip, self.requests);
         let refill = |rate: Option<Rate>| {

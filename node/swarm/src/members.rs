@@ -1,5 +1,5 @@
-//! A protocol that is deaf to strangers: what a peer of a gated swarm says on it is dropped until the
-//! peer is let in, so that it gets no answer either.
+//! Wraps a protocol so that it ignores unadmitted peers of a gated swarm: their messages are dropped, so
+//! they get no answer either.
 
 use std::ops::{Deref, DerefMut};
 use std::task::{Context, Poll};
@@ -21,7 +21,7 @@ pub(crate) struct MembersOnly<B> {
 }
 
 impl<B> MembersOnly<B> {
-    /// Listens to everybody unless `gated`.
+    /// Wraps `inner`. Unless `gated`, all peers are accepted.
     pub(crate) fn new(inner: B, gated: bool) -> Self {
         MembersOnly {
             inner,
@@ -29,12 +29,12 @@ impl<B> MembersOnly<B> {
         }
     }
 
-    /// Listens to a peer from now on.
+    /// Starts accepting a peer's messages.
     pub(crate) fn admit(&mut self, peer: PeerId) {
         self.gate.admit(peer);
     }
 
-    /// Listens to a peer no longer.
+    /// Stops accepting a peer's messages.
     pub(crate) fn expel(&mut self, peer: &PeerId) {
         self.gate.expel(peer);
     }

@@ -1,6 +1,6 @@
 //! How much memory this process uses.
 
-/// Resident memory of this process in bytes; `None` where the system does not tell.
+/// Resident memory of this process in bytes; `None` if the system does not report it.
 pub(crate) fn resident_bytes() -> Option<u64> {
     resident(&std::fs::read_to_string("/proc/self/status").ok()?)
 }

@@ -1,22 +1,22 @@
-//! How often peers misbehaved of late. Pure: time comes in as an argument.
+//! Counts each peer's recent offences. Pure: time comes in as an argument.
 
 use std::collections::BTreeMap;
 
-/// A peer is kept away after so many misdeeds.
+/// Number of offences at which a peer is banned.
 const STRIKES: u32 = 5;
-/// One misdeed is forgotten in this time, milliseconds.
+/// One offence expires per this interval, in milliseconds.
 const FORGOTTEN_MS: u64 = 30 * 60 * 1000;
-/// Peers whose misdeeds are counted.
+/// Maximum peers tracked.
 const MAX_STRUCK: usize = 4096;
 
-/// Misdeeds that are not forgotten, by peer.
+/// Unexpired offences, by peer.
 #[derive(Debug, Default)]
 pub struct Strikes(BTreeMap<String, Struck>);
 
 #[derive(Clone, Copy, Debug)]
 struct Struck {
     count: u32,
-    /// Since when the oldest of them is being forgotten, milliseconds.
+    /// Start of the current expiry interval, in milliseconds.
     since_ms: u64,
 }
 
@@ -34,7 +34,7 @@ impl Struck {
 }
 
 impl Strikes {
-    /// Notes a misdeed: how many it has to answer for now, and whether it is kept away for them.
+    /// Records an offence. Returns the peer's current count, and whether it is to be banned.
     pub fn note(&mut self, peer: &str, now_ms: u64) -> (u32, bool) {
         if self.0.len() >= MAX_STRUCK && !self.0.contains_key(peer) {
             self.make_room(now_ms);
@@ -56,7 +56,7 @@ impl Strikes {
         (count, kept_away)
     }
 
-    /// Forgets what is over, or else the peer with the fewest misdeeds.
+    /// Removes expired entries or, if there are none, the peer with the fewest offences.
     fn make_room(&mut self, now_ms: u64) {
         self.0.retain(|_, struck| struck.at(now_ms).count > 0);
         if self.0.len() < MAX_STRUCK {

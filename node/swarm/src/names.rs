@@ -1,7 +1,7 @@
 //! Addresses with host names in them: `/dns4`, `/dns6`, `/dns` and `/dnsaddr`.
 //!
-//! The transports underneath dial numbers only, so names are resolved here, anew for every attempt: a
-//! host may have moved since the last one. What comes after the name stays as it is.
+//! The transports dial only IP addresses, so names are resolved here. They are resolved again for every
+//! attempt, because a host may have moved. The rest of the multiaddr stays unchanged.
 
 use std::io;
 use std::net::IpAddr;
@@ -13,27 +13,26 @@ use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use tokio::sync::OnceCell;
 
-/// How often one `/dnsaddr` may lead to another.
+/// Maximum nesting depth of `/dnsaddr` records.
 const MAX_DEPTH: usize = 4;
-/// Questions asked for one address.
+/// Maximum DNS queries for one multiaddr.
 const MAX_QUESTIONS: usize = 16;
-/// Addresses one address stands for, at most.
+/// Maximum addresses that one multiaddr resolves to.
 const MAX_FOUND: usize = 16;
 
-/// Answers questions about names. The system's resolver does unless another one is given, see
-/// [`crate::SwarmOptions::resolver`].
+/// A DNS resolver. The system's is used unless another is given, see [`crate::SwarmOptions::resolver`].
 #[async_trait]
 pub trait Resolver: Send + Sync {
     /// The addresses of a host.
     ///
     /// # Errors
-    /// Where the question was not answered.
+    /// If the DNS query fails.
     async fn addresses(&self, host: &str) -> io::Result<Vec<IpAddr>>;
 
-    /// The texts (TXT records) at a name.
+    /// The TXT records of a name.
     ///
     /// # Errors
-    /// Where the question was not answered.
+    /// If the DNS query fails.
     async fn texts(&self, name: &str) -> io::Result<Vec<String>>;
 }
 
@@ -84,8 +83,7 @@ fn name(addr: &Multiaddr) -> Option<usize> {
     })
 }
 
-/// The addresses without names that an address stands for. Names that cannot be resolved stand for
-/// none.
+/// Resolves all host names in a multiaddr. Names that cannot be resolved yield no addresses.
 pub(crate) async fn resolve(resolver: &dyn Resolver, addr: &Multiaddr) -> Vec<Multiaddr> {
     let mut open = vec![(addr.clone(), 0)];
     let mut found = Vec::new();
@@ -114,7 +112,7 @@ pub(crate) async fn resolve(resolver: &dyn Resolver, addr: &Multiaddr) -> Vec<Mu
     found
 }
 
-/// An address with the name at `place` replaced by what it stands for.
+/// Resolves the name at index `place` of `addr` and returns the resulting multiaddrs.
 async fn replace(
     resolver: &dyn Resolver,
     addr: &Multiaddr,
@@ -150,7 +148,7 @@ async fn replace(
     Ok(ips.into_iter().filter(wanted).map(with).collect())
 }
 
-/// Whether an address ends in what the one that led to it asked for, such as the peer.
+/// Whether `addr` ends in `end`, the suffix of the original `/dnsaddr` address, such as a peer id.
 fn ends_with(addr: &Multiaddr, end: &Multiaddr) -> bool {
     let addr: Vec<_> = addr.iter().collect();
     let end: Vec<_> = end.iter().collect();

@@ -19,13 +19,13 @@ use crate::relays::Relays;
 /// sent again.
 const RELAYED_AFTER_DIRECT: Duration = Duration::from_secs(5);
 
-/// Direct connections kept with one peer, and how long further ones may stay: tests whether a node
-/// can be dialled leave one each time.
+/// Direct connections kept per peer. Further ones are closed after `SURPLUS_AGE`; every dial-back test
+/// leaves one behind.
 const DIRECT: usize = 2;
 const SURPLUS_AGE: Duration = Duration::from_secs(10);
-/// Pause between two looks around in the DHT while there are fewer peers than wanted.
+/// Interval between DHT searches for peers while there are fewer than wanted.
 const LOOK_AGAIN: Duration = Duration::from_secs(60);
-/// Time for a relay to hear of the address it has just given us.
+/// Delay before a DHT search after a reservation, so that the relay first learns this node's new address.
 const LOOK_AFTER_RESERVATION: Duration = Duration::from_secs(1);
 
 /// What the behaviour knows about its own place in the network.
@@ -35,8 +35,8 @@ pub(crate) struct Nat {
     /// Configured public addresses.
     announce: Vec<Multiaddr>,
     reachability: Reachability,
-    /// Whether a member of the swarm tests that. Where plain IPFS nodes alone do, members beside this
-    /// node may reach it all the same.
+    /// Whether a member of the swarm tests reachability. If only plain IPFS nodes do, nearby members may
+    /// reach this node even when the test fails.
     judged: bool,
     relays: Relays,
     /// Listeners on relays.
@@ -47,7 +47,7 @@ pub(crate) struct Nat {
     declared: Vec<Multiaddr>,
     port_mapping: Option<String>,
     dht_server: bool,
-    /// When to look around in the DHT again.
+    /// When the next DHT search for peers is due.
     look_at: Instant,
 }
 
@@ -92,8 +92,8 @@ pub(crate) fn relay_config(limits: &RelayLimits) -> relay::Config {
     }
 }
 
-/// Dial-back tests, asked of chosen servers only (see [`NodeBehaviour::consider_for_reach`]) and
-/// done for anyone, at the address they are seen at.
+/// Configures dial-back tests. This node requests them only from chosen servers (see
+/// [`NodeBehaviour::consider_for_reach`]) and runs them for any peer, at its observed address.
 pub(crate) fn autonat_config() -> autonat::Config {
     autonat::Config {
         boot_delay: Duration::from_secs(3),
@@ -115,9 +115,9 @@ impl NodeBehaviour {
         self.look_around(now);
     }
 
-    /// Tries once to dial peers that are connected through relays only, at the addresses they say
-    /// they listen on: one may be reachable after all, or both be on one local network. Where
-    /// neither can be dialled, hole punching is left.
+    /// Tries once to dial peers that are connected only through relays, at their advertised addresses: the
+    /// peer may be reachable after all, or on the same local network. If neither side can be dialled, only
+    /// hole punching remains.
     fn go_direct(&mut self) {
         for (id, peer) in &mut self.peers {
             if peer.tried_direct || !peer.member || peer.direct().is_some() {
@@ -136,8 +136,8 @@ impl NodeBehaviour {
         }
     }
 
-    /// Asks the DHT who is there. A node that could not be dialled at first is in nobody's answers
-    /// until later.
+    /// Searches the DHT for more peers. Repeated, because a node that was unreachable at first appears in
+    /// results only later.
     fn look_around(&mut self, now: Instant) {
         let members = self.counters.connected.get();
         if now < self.nat.look_at || members == 0 {
@@ -168,8 +168,8 @@ impl NodeBehaviour {
         }
     }
 
-    /// Closes relayed connections with peers that are connected directly as well, and direct ones
-    /// beyond what two sides need that dialled each other at once.
+    /// Closes relayed connections with peers that also have a direct one. Also closes direct connections
+    /// beyond those that result when both sides dial at once.
     fn leave_relayed(&mut self, now: Instant) {
         for (id, peer) in &mut self.peers {
             for connection in peer.surplus(DIRECT, SURPLUS_AGE, now) {
@@ -190,15 +190,15 @@ impl NodeBehaviour {
         }
     }
 
-    /// Looks at a member of the swarm that has just said who it is, or was let in: it may relay for us,
-    /// or test whether we can be dialled.
+    /// Considers a member that has just identified itself or been admitted as a relay and as a dial-back server.
     pub(crate) fn consider_for_reach(&mut self, id: PeerId, now: Instant) {
         let Some(peer) = self.peers.get(&id).filter(|peer| peer.member) else {
             return;
         };
         if self.nat.reach.relay_client {
             let bootstrap = self.dialer.is_bootstrap(&id);
-            // One on the same network is no way for others, unless this node listens nowhere itself.
+            // A relay on the local network is useless to outside peers. Use it only if this node has no
+            // listener.
             let leads_here = peer
                 .proven()
                 .is_some_and(|addr| scope(addr) == Scope::Global || self.nat.listening.is_empty());
@@ -213,8 +213,8 @@ impl NodeBehaviour {
         }
     }
 
-    /// Looks at a plain IPFS node. Of the public DHT, those this node dialled may test whether it can be
-    /// dialled, as long as nobody of the swarm does: without an address it is not found there.
+    /// Considers a plain IPFS node as a dial-back server. Public DHT nodes that this node dialled qualify
+    /// while no swarm member does the tests: without a confirmed address this node cannot be found there.
     pub(crate) fn consider_public(&mut self, id: PeerId) {
         let peer = self.peers.get(&id);
         let dialled = peer.is_some_and(|peer| peer.proven().is_some());
@@ -223,7 +223,7 @@ impl NodeBehaviour {
         }
     }
 
-    /// Lets a peer test whether this node can be dialled, if it is one that can tell.
+    /// Adds a peer as a dial-back server if it is suitable. Returns whether it was added.
     fn let_test(&mut self, id: PeerId) -> bool {
         let Some(peer) = self.peers.get(&id) else {
             return false;
@@ -231,7 +231,7 @@ impl NodeBehaviour {
         let Some(link) = peer.direct() else {
             return false;
         };
-        // Somebody on the same network can always dial us, which says nothing about the others.
+        // A peer on the same network can always dial this node, which proves nothing about outside peers.
         let outside = self.dialer.is_bootstrap(&id) || scope(link) == Scope::Global;
         if outside
             && peer.offers(autonat::DEFAULT_PROTOCOL_NAME.as_ref())
@@ -305,8 +305,8 @@ impl NodeBehaviour {
         self.place_changed();
     }
 
-    /// A relay, and a node with configured public addresses, says where it is: nobody else may be
-    /// there to find out.
+    /// Declares the external addresses of a relay, or of a node with configured public addresses: there may
+    /// be no peer to discover them.
     fn declare(&mut self) {
         let wanted = match (&self.nat.announce[..], &self.nat.reach.relay_server) {
             ([], None) => return,
@@ -337,7 +337,7 @@ impl NodeBehaviour {
         tracing::info!(?reachability, "whether others can dial this node");
         self.nat.reachability = reachability;
         if reachability == Reachability::Public {
-            // What relays were needed for is no longer needed.
+            // Relays are no longer needed.
             for (listener, _) in &self.nat.reservations {
                 self.actions.push_back(Action::StopListening(*listener));
             }
@@ -345,7 +345,7 @@ impl NodeBehaviour {
         self.place_changed();
     }
 
-    /// Serves the DHT unless nobody could ask.
+    /// Sets the DHT mode: server, unless this node is unreachable.
     fn place_changed(&mut self) {
         let hidden = self.nat.judged && self.nat.reachability == Reachability::Private;
         let server = !hidden || !self.nat.relays.held().is_empty();

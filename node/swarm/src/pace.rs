@@ -1,11 +1,11 @@
 //! How fast to publish. Pure: time comes in as an argument.
 //!
-//! gossipsub gives each peer a send queue; a publisher that outruns it loses messages silently (a
-//! refused message counts as published, so it cannot even be published again). It offers no view
-//! of the queue either. So the publisher marks every so many messages and asks its receivers,
-//! over a request protocol of its own, to answer when the marked message has reached their
-//! application. While too many marks are unanswered, nothing more is published. A receiver that
-//! does not answer in time is no longer waited for, for a while.
+//! gossipsub gives each peer a send queue, and a publisher that outruns it loses messages silently. (A
+//! refused message counts as published, so it cannot even be published again.) The queue cannot be
+//! inspected either. So the publisher marks a message at regular intervals and asks its receivers, over a
+//! separate request protocol, to confirm when that message has reached their application. Publishing pauses
+//! while too many marks are unconfirmed. A receiver that does not confirm in time is exempt from pacing for
+//! a while.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::hash::Hash;
@@ -13,19 +13,19 @@ use std::time::{Duration, Instant};
 
 use crate::protocol::MESSAGE_ID_BYTES;
 
-/// A mark is set after this many messages...
+/// Maximum messages published between two marks.
 const MARK_MESSAGES: usize = 16;
-/// ...or this many bytes, whichever comes first.
+/// Bytes published after which a mark is set, even before `MARK_MESSAGES` is reached.
 const MARK_BYTES: usize = 1024 * 1024;
 /// Unanswered marks per receiver at which publishing pauses.
 const WINDOW: usize = 4;
 /// How long a receiver may take to answer.
 pub(crate) const ANSWER_TIME: Duration = Duration::from_secs(3);
-/// How long a receiver that did not answer is not waited for.
+/// How long a receiver that did not answer is exempt from pacing.
 const EXEMPT: Duration = Duration::from_secs(30);
-/// Send queue per peer that never overflows at this pace, doubled because gossipsub splits it
-/// between own and forwarded messages. gossipsub takes the memory for it with every connection, some
-/// 230 bytes a place, so a larger window would cost every node megabytes.
+/// Slots in each peer's send queue: enough never to overflow at this pace, doubled because gossipsub splits
+/// the queue between own and forwarded messages. gossipsub allocates it for every connection, about 230
+/// bytes per slot, so a larger window would cost every node megabytes.
 pub(crate) const SEND_QUEUE: usize = 4 * MARK_MESSAGES * WINDOW;
 
 /// The publisher's side.
@@ -111,9 +111,9 @@ impl<P: Eq + Hash> Pacer<P> {
 /// Id of a gossip message.
 pub(crate) type Id = [u8; MESSAGE_ID_BYTES];
 
-/// Messages remembered as delivered; far more than any publisher can have unanswered.
+/// Number of delivered message ids remembered; far more than any publisher can have unconfirmed.
 const REMEMBERED: usize = 1024;
-/// Questions kept open at once.
+/// Maximum pending confirmation requests.
 const MAX_WAITING: usize = 1024;
 
 /// The receiver's side: which messages have arrived, and who waits for which (`C` is how to
@@ -134,8 +134,8 @@ impl<C> Arrivals<C> {
         }
     }
 
-    /// Records a message that reached the application (or was dropped on the way for want of
-    /// room: the publisher cannot help it) and returns the questions it answers.
+    /// Records a message that reached the application, or was dropped because a queue was full (not the
+    /// publisher's fault). Returns the confirmation requests that waited for it.
     pub(crate) fn arrived(&mut self, id: Id) -> Vec<C> {
         if self.arrived.insert(id) {
             self.order.push_back(id);
@@ -155,7 +155,7 @@ impl<C> Arrivals<C> {
         answered.into_iter().map(|(.., answer)| answer).collect()
     }
 
-    /// Takes a question; returns how to answer it when the answer is known already.
+    /// Registers a confirmation request. Returns `answer` if the message has already arrived.
     pub(crate) fn asked(&mut self, id: Id, now: Instant, answer: C) -> Option<C> {
         if self.arrived.contains(&id) {
             return Some(answer);
@@ -167,7 +167,7 @@ impl<C> Arrivals<C> {
         None
     }
 
-    /// Drops questions nobody waits for any more.
+    /// Drops confirmation requests that have timed out.
     pub(crate) fn expire(&mut self, now: Instant) {
         while self
             .waiting

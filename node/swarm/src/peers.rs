@@ -11,9 +11,9 @@ use serde::Serialize;
 use crate::config::split_peer;
 use crate::reach::{ip, is_link_local, scope};
 
-/// Addresses kept of what one peer claims to listen on.
+/// Maximum advertised listen addresses kept per peer.
 const MAX_ADDRS: usize = 8;
-/// Addresses of such a claim that are looked at.
+/// Maximum advertised listen addresses examined per peer.
 const MAX_CLAIMS: usize = 64;
 /// How long new connections wait for dead ones to be closed.
 const CLOSING_TIME: Duration = Duration::from_secs(60);
@@ -47,7 +47,7 @@ pub struct PeerInfo {
     pub connections: usize,
     /// Whether all of them lead through a relay.
     pub relayed: bool,
-    /// Its messages and requests that were too many and not taken.
+    /// Its offences against the rate limits, weighted by severity.
     pub limited: u64,
 }
 
@@ -59,8 +59,8 @@ pub(crate) struct Link {
     pub(crate) relayed: bool,
     /// Whether this node dialled; then others may be able to dial that address as well.
     pub(crate) dialled: bool,
-    /// Since when nobody is at the other end any more. Such a connection has been told to close, but
-    /// on TCP that takes until what waits to be sent is sent, or given up, by the system: minutes.
+    /// When the connection was found dead. It has been told to close, but on TCP that can take minutes,
+    /// until the OS has sent or discarded the buffered data.
     pub(crate) dead: Option<Instant>,
     pub(crate) since: Instant,
 }
@@ -68,7 +68,7 @@ pub(crate) struct Link {
 impl Link {
     pub(crate) fn new(endpoint: &ConnectedPoint, now: Instant) -> Self {
         let addr = match endpoint {
-            // The other end of a circuit is only named; where the circuit comes from says more.
+            // The remote address of a circuit is only a peer id, so prefix it with the relay's address.
             ConnectedPoint::Listener {
                 local_addr,
                 send_back_addr,
@@ -97,9 +97,9 @@ pub(crate) struct Peer {
     pub(crate) tried_direct: bool,
     /// Whether it was dialled because the application asked for it.
     pub(crate) called: bool,
-    /// When it was last asked something, or asked something itself.
+    /// When a request was last sent to the peer or received from it.
     pub(crate) asked: Option<Instant>,
-    /// Whether this node gave the connection up, so that the peer is not gone for it.
+    /// Whether this node closed the connection as surplus, so that the peer does not count as gone.
     pub(crate) parted: bool,
     pub(crate) listen_addrs: Vec<Multiaddr>,
     pub(crate) agent: Option<String>,
@@ -109,13 +109,13 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    /// The connections with somebody at the other end.
+    /// The connections that are not dead.
     pub(crate) fn alive(&self) -> impl Iterator<Item = &Link> {
         self.connections.values().filter(|link| link.dead.is_none())
     }
 
-    /// Whether a dead connection is still being closed, and a new one better waits: to gossipsub it
-    /// would be a second connection of a peer it knows, to which subscriptions need not be told.
+    /// Whether a dead connection is still being closed. A new one should wait: gossipsub would treat it as
+    /// a second connection with a known peer and would not send subscriptions over it.
     pub(crate) fn is_closing(&self, now: Instant) -> bool {
         let fresh = |dead: Instant| now.saturating_duration_since(dead) < CLOSING_TIME;
         self.connections
@@ -148,12 +148,12 @@ impl Peer {
         }
     }
 
-    /// Whether this node dialled all there is.
+    /// Whether all connections with the peer are outbound.
     pub(crate) fn is_dialled(&self) -> bool {
         self.connections.values().all(|link| link.dialled)
     }
 
-    /// When it was last connected with.
+    /// When the newest connection was established.
     pub(crate) fn since(&self) -> Option<Instant> {
         self.connections.values().map(|link| link.since).max()
     }
@@ -166,7 +166,7 @@ impl Peer {
     /// The remote address of a direct connection.
     pub(crate) fn direct(&self) -> Option<&Multiaddr> {
         let mut links: Vec<&Link> = self.alive().filter(|link| !link.relayed).collect();
-        // One that this node dialled is an address it knows to work.
+        // Prefer an outbound connection: its address is known to be dialable.
         links.sort_by_key(|link| !link.dialled);
         links.first().map(|link| &link.addr)
     }
@@ -179,14 +179,14 @@ impl Peer {
             .map(|link| &link.addr)
     }
 
-    /// Whether it is met on this machine only.
+    /// Whether all connections with the peer are over loopback.
     pub(crate) fn is_local(&self) -> bool {
         self.connections
             .values()
             .all(|link| ip(&link.addr).is_some_and(|ip| ip.is_loopback()))
     }
 
-    /// Takes over what the peer says about itself, cut to size.
+    /// Stores the peer's identify information, truncated to the limits.
     pub(crate) fn identified(&mut self, info: &identify::Info, listen_addrs: Vec<Multiaddr>) {
         self.agent = Some(info.agent_version.chars().take(MAX_AGENT).collect());
         self.protocols = info
@@ -231,9 +231,9 @@ impl Peer {
     }
 }
 
-/// Of the addresses a peer claims to listen on, those worth dialling: without peer id, without
-/// wildcards, and loopback only when the peer itself was met on loopback. When there are too many,
-/// those that carry farthest.
+/// Filters a peer's advertised addresses to those worth dialling: peer ids stripped, no wildcards, and
+/// loopback only if the peer itself was met on loopback. If there are too many, keeps those with the widest
+/// scope.
 pub(crate) fn usable(claimed: &[Multiaddr], remote: Option<&Multiaddr>) -> Vec<Multiaddr> {
     let near = remote.is_none_or(|addr| ip(addr).is_some_and(|ip| ip.is_loopback()));
     let mut addrs: Vec<Multiaddr> = Vec::new();

@@ -38,7 +38,7 @@ impl Names {
         })
     }
 
-    /// Whether a node that speaks these protocols answers questions to the swarm's DHT.
+    /// Whether a node with these protocols serves the swarm's DHT.
     pub(crate) fn serves_dht(&self, protocols: &[String]) -> bool {
         protocols.iter().any(|name| name == self.kad.as_ref())
     }
@@ -49,10 +49,9 @@ impl Names {
     }
 }
 
-/// The id of a gossip message: SHA-256 over topic, author and content, so the same content of one
-/// author on one topic is one message, however often it is published. The author is part of it: whoever
-/// says what another will say, or has just said, would otherwise keep the true message from everybody
-/// it reaches first.
+/// The id of a gossip message: SHA-256 over topic, author and content. The same content from one author on
+/// one topic is one message, however often it is published. Without the author in the id, an attacker could
+/// publish the same content and suppress the real message at every peer it reaches first.
 pub(crate) fn message_id(topic: &str, author: &[u8], data: &[u8]) -> [u8; MESSAGE_ID_BYTES] {
     let mut hash = Sha256::new();
     for part in [topic.as_bytes(), author] {

@@ -1,13 +1,13 @@
-//! The public IPFS DHT, for a node whose user joined it: where content is looked for beyond the swarm,
-//! where the user's own content can be found, and where nodes of a swarm meet that know no address of
-//! each other (a provider record under the swarm's name).
+//! The public IPFS DHT, if the user joined it. It serves to find content beyond the swarm, to make the
+//! user's content findable, and to let nodes of a swarm meet without knowing each other's address (through
+//! a provider record under the swarm's name).
 //!
-//! An announcement leads others to the addresses it names, so none is made before the node has one that
-//! others can reach it at; and all are made anew when these change.
+//! An announcement directs peers to the addresses it names. So none is sent before the node has a reachable
+//! address, and all are sent again when the addresses change.
 //!
-//! The node asks and never serves: it keeps no records of strangers and answers no queries. What it
-//! learns there does not mix with the swarm's own DHT; peers met there are plain IPFS nodes to it, and
-//! all but a few of them are parted with again.
+//! The node is only a client: it stores no records for others and answers no queries. What it learns is
+//! kept apart from the swarm's own DHT. Peers met there are treated as plain IPFS nodes, and all but a few
+//! are disconnected again.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -25,29 +25,29 @@ use crate::dht::{announce, told};
 
 /// What the public DHT is called.
 const PROTOCOL: StreamProtocol = StreamProtocol::new("/ipfs/kad/1.0.0");
-/// Contents announced at the most.
+/// Maximum number of announced keys.
 const MAX_PROVIDED: usize = 4096;
-/// Pause between two looks for others of the swarm; shorter while there is nobody.
+/// Interval between searches for other nodes of the swarm. `LOOK_ALONE` applies while none is connected.
 const LOOK: Duration = Duration::from_secs(300);
 const LOOK_ALONE: Duration = Duration::from_secs(20);
-/// Connections with peers that are not of the swarm, beyond which the oldest are closed.
+/// Maximum connected peers that are not of the swarm; beyond that the oldest are disconnected.
 const STRANGERS: usize = 48;
-/// A connection younger than this is not closed for that.
+/// Minimum age of a connection before it is closed to enforce `STRANGERS`.
 const YOUNG: Duration = Duration::from_secs(30);
-/// How long a peer that was dialled for its content is spared.
+/// How long a peer that was dialled for its content is protected from being disconnected.
 const SPARED: Duration = Duration::from_secs(600);
-/// Peers of a swarm dialled after one look.
+/// Maximum swarm peers dialled per search.
 const MAX_MET: usize = 16;
 
 /// A query of the public DHT under way.
 pub(crate) enum Asking {
-    /// Who has this content.
+    /// A search for providers of content.
     Find(mpsc::Sender<PeerId>),
-    /// Who else is of this swarm; with how many were dialled.
+    /// A search for other nodes of this swarm, with the number dialled so far.
     Meet(usize),
 }
 
-/// What goes on in the public DHT.
+/// State for the public DHT.
 pub(crate) struct Public {
     pub(crate) asking: HashMap<QueryId, Asking>,
     meeting: RecordKey,
@@ -68,7 +68,7 @@ impl Public {
         }
     }
 
-    /// Notes that a peer is dialled for its own sake.
+    /// Records that a peer was dialled explicitly, not just for a DHT query.
     pub(crate) fn wants(&mut self, peer: PeerId, now: Instant) {
         self.wanted
             .retain(|_, at| now.saturating_duration_since(*at) < SPARED);
@@ -85,7 +85,7 @@ fn meeting_point(swarm: &str) -> RecordKey {
     RecordKey::from(multihash)
 }
 
-/// The protocol. It gets to know the peers to start from when the dialer has reached them.
+/// Builds the public DHT's behaviour. It learns its bootstrap peers once the dialer has reached them.
 pub(crate) fn behaviour(local: PeerId, swarm: &str) -> kad::Behaviour<MemoryStore> {
     let mut config = kad::Config::new(PROTOCOL);
     config
@@ -98,7 +98,7 @@ pub(crate) fn behaviour(local: PeerId, swarm: &str) -> kad::Behaviour<MemoryStor
         ..Default::default()
     };
     let mut store = MemoryStore::with_config(local, store);
-    // Before any content, which could take all the places.
+    // Add the meeting key first, before content can fill the store.
     let _ = store.add_provider(ProviderRecord::new(meeting_point(swarm), local, Vec::new()));
     let mut kad = kad::Behaviour::with_config(local, store, config);
     kad.set_mode(Some(kad::Mode::Client));
@@ -125,7 +125,7 @@ impl NodeBehaviour {
                 let (key, heard) = told(&result, &stats);
                 self.public.announcer.ended(key, heard, Instant::now());
                 if heard && *key == self.public.meeting {
-                    // Of two that come at once, the later one finds the other now.
+                    // Search again now: of two nodes that start together, the later one then finds the other.
                     self.public.met_at = None;
                 }
             }
@@ -152,7 +152,7 @@ impl NodeBehaviour {
                 *dialled += new.len();
                 for peer in new {
                     tracing::debug!(%peer, "a node of this swarm is in the public DHT");
-                    // The addresses are those the DHT just told.
+                    // Uses the addresses that the DHT just returned.
                     let opts = DialOpts::peer_id(peer)
                         .condition(PeerCondition::DisconnectedAndNotDialing)
                         .build();
@@ -171,7 +171,7 @@ impl NodeBehaviour {
         }
     }
 
-    /// Announces content in the public DHT, where the node is in it, as soon as it can be found there.
+    /// Announces content in the public DHT, if the node joined it, as soon as the node is reachable.
     /// Repeated twice a day.
     pub(crate) fn provide_in_public(&mut self, key: RecordKey) {
         let Some(kad) = self.net.public.as_mut() else {
@@ -184,7 +184,7 @@ impl NodeBehaviour {
         }
     }
 
-    /// Meets others of the swarm, stops searches nobody waits for, and parts with strangers.
+    /// Searches for other nodes of the swarm, stops abandoned searches, and disconnects surplus non-members.
     pub(crate) fn public_tick(&mut self, now: Instant) {
         let Some(kad) = self.net.public.as_mut() else {
             return;
@@ -203,7 +203,7 @@ impl NodeBehaviour {
                 query.finish();
             }
         }
-        // Without anybody in the routing table a look finds nothing and an announcement goes nowhere.
+        // With an empty routing table, searches and announcements reach no peer.
         let anybody = kad.kbuckets().any(|bucket| !bucket.is_empty());
         let external = self.nat.external();
         let found_at = (anybody && !external.is_empty()).then(|| external.to_vec());

@@ -7,20 +7,20 @@ use std::time::{Duration, Instant};
 use libp2p::PeerId;
 use libp2p::kad::RecordKey;
 
-/// Keys kept for one peer.
+/// Maximum keys stored per peer.
 pub(crate) const PER_PEER: usize = 1024;
 /// How long a key counts: as long as the DHT keeps it.
 const KEPT: Duration = Duration::from_secs(48 * 3600);
-/// Pause between two looks for what is too old.
+/// Interval between scans for expired keys.
 const LOOK: Duration = Duration::from_secs(60);
 
-/// Who brought a key.
+/// A key and the peer that sent it.
 pub(crate) type Entry = (PeerId, RecordKey);
 
 /// See the module documentation.
 #[derive(Debug)]
 pub(crate) struct Quota {
-    /// Keys kept together.
+    /// Maximum keys of all peers together.
     most: usize,
     peers: HashMap<PeerId, HashMap<RecordKey, Instant>>,
     total: usize,
@@ -28,7 +28,7 @@ pub(crate) struct Quota {
 }
 
 impl Quota {
-    /// Room for so many keys of all peers together.
+    /// A quota of `most` keys for all peers together.
     pub(crate) fn new(most: usize) -> Self {
         Quota {
             most,
@@ -38,9 +38,8 @@ impl Quota {
         }
     }
 
-    /// Counts one more key of a peer and gives what has to go for it: the oldest of whoever holds most,
-    /// where all is full. `None` where there is no room for it. A key that is kept already may be
-    /// renewed.
+    /// Adds a key for a peer and returns the entries to evict: if the quota is full, the oldest key of the
+    /// peer that holds the most. Returns `None` if there is no room. An existing key can always be renewed.
     pub(crate) fn take(
         &mut self,
         peer: PeerId,
@@ -81,7 +80,7 @@ impl Quota {
         }
     }
 
-    /// Whether anybody brought this key.
+    /// Whether any peer sent this key.
     pub(crate) fn has(&self, key: &RecordKey) -> bool {
         self.peers.values().any(|keys| keys.contains_key(key))
     }
@@ -91,8 +90,7 @@ impl Quota {
         self.total
     }
 
-    /// Forgets what is too old, and gives it; looks no oftener than once a minute, and gives `None` in
-    /// between.
+    /// Removes and returns the expired entries. Scans at most once a minute and returns `None` in between.
     pub(crate) fn expire(&mut self, now: Instant) -> Option<Vec<Entry>> {
         let lately = |at: Instant| now.saturating_duration_since(at) < LOOK;
         if self.expired.is_some_and(lately) {

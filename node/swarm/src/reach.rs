@@ -1,4 +1,4 @@
-//! Being reached behind routers and firewalls: what can be switched on, and how it stands.
+//! Reachability behind routers and firewalls: options and current status.
 
 use std::net::IpAddr;
 
@@ -16,9 +16,9 @@ pub struct Reach {
     /// Relay for others, within these limits. For nodes that everybody can reach: their listen
     /// addresses (or [`crate::SwarmOptions::announce`]) are taken to be public.
     pub relay_server: Option<RelayLimits>,
-    /// Let bootstrap peers and peers at public addresses try to dial this node, and do the same for
-    /// others; in the public DHT plain IPFS nodes too, where nobody of the swarm does. A node that turns
-    /// out to be unreachable leaves serving the DHT to others until it has a relay.
+    /// Let bootstrap peers and peers at public addresses try to dial this node, and do the same for others.
+    /// In the public DHT, plain IPFS nodes are asked too if no swarm member does it. A node that turns out
+    /// to be unreachable stops serving the DHT until it has a relay.
     pub autonat: bool,
     /// Ask the router to forward a port.
     pub upnp: bool,
@@ -82,7 +82,7 @@ pub struct ReachInfo {
     pub port_mapping: Option<String>,
 }
 
-/// How far an address carries; the smaller, the farther.
+/// From where an address is reachable; smaller values are wider.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Scope {
     /// A host name or an address of the public internet.
@@ -95,7 +95,7 @@ pub(crate) enum Scope {
     Machine,
 }
 
-/// How far an address carries.
+/// The scope of an address.
 pub(crate) fn scope(addr: &Multiaddr) -> Scope {
     if is_relayed(addr) {
         return Scope::Relayed;
@@ -131,13 +131,13 @@ pub(crate) fn ip(addr: &Multiaddr) -> Option<IpAddr> {
     }
 }
 
-/// Whether an address holds on one network cable alone and, without the name of an interface, cannot be dialled
-/// (RFC 4007, section 11).
+/// Whether an address is IPv6 link-local, and so cannot be dialled without an interface name (RFC 4007,
+/// section 11).
 pub(crate) fn is_link_local(addr: &Multiaddr) -> bool {
     matches!(ip(addr), Some(IpAddr::V6(ip)) if ip.is_unicast_link_local())
 }
 
-/// Of the addresses a relay listens on, those to hand out: the ones that carry farthest.
+/// The listen addresses that a relay should advertise: those with the widest scope.
 pub(crate) fn farthest(listening: &[Multiaddr]) -> Vec<Multiaddr> {
     let own: Vec<&Multiaddr> = listening
         .iter()

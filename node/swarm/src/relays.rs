@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
 
-/// Relays to hold a reservation on: one may fail. Where others hold them all, as many of the user's
-/// choice may come on top, so that nobody can take this node's way to itself.
+/// Number of relays to hold a reservation on, since one may fail. If other relays fill these slots, up to
+/// as many user-chosen relays are added, so that no outsider can control all routes to this node.
 const WANTED: usize = 2;
-/// Relays remembered.
+/// Maximum relays tracked, unless the user chose them.
 const MAX_KNOWN: usize = 32;
 /// How long a relay may take to answer.
 const ANSWER_TIME: Duration = Duration::from_secs(20);

@@ -1,4 +1,4 @@
-//! Places for requests that are answered at the same time: one peer cannot take all of them.
+//! Slots that limit how many requests are answered concurrently. One peer cannot take all of them.
 
 use std::{
     collections::HashMap,
@@ -7,9 +7,9 @@ use std::{
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Requests answered at the same time, of all peers together.
+/// Maximum requests answered concurrently, for all peers together.
 const ALL: usize = 16;
-/// The same of one peer.
+/// Maximum requests answered concurrently for one peer.
 const OF_ONE_PEER: usize = 4;
 
 /// See the module documentation.
@@ -28,10 +28,10 @@ impl Default for Places {
 }
 
 impl Places {
-    /// Waits for a place for a request of `peer`; dropping what it gives frees the place. `None` never
-    /// comes in practice: nobody closes the semaphores.
+    /// Waits for a slot for a request of `peer`; dropping the permits frees it. Never `None` in practice,
+    /// because the semaphores are never closed.
     pub async fn take(&self, peer: &str) -> Option<[OwnedSemaphorePermit; 2]> {
-        // A peer's further requests wait here, where they are in nobody's way.
+        // A peer's excess requests wait here, where they do not block other peers.
         let own = self.of(peer).acquire_owned().await.ok()?;
         let common = self.all.clone().acquire_owned().await.ok()?;
         Some([own, common])

@@ -1,7 +1,7 @@
 //! How gossipsub judges its neighbours.
 //!
-//! A peer loses for what it alone can help: invalid messages, and what `limiter.rs` holds against it. It
-//! never loses for being quiet, slow, or on the receiving end of a burst of ours.
+//! A peer is penalised only for what it controls: invalid messages, and the offences counted in
+//! `limiter.rs`. It is never penalised for being quiet or slow, or for receiving a burst from this node.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -11,10 +11,10 @@ use libp2p::gossipsub::{
     PeerScoreParams, PeerScoreThresholds, TopicScoreParams, score_parameter_decay,
 };
 
-/// How long gossipsub remembers the score of a peer that went. It does not fade meanwhile, so a ban has to
-/// last longer: or the peer would be banned again for the same as soon as it is back.
+/// How long gossipsub keeps the score of a disconnected peer. The score does not decay meanwhile, so a ban
+/// must last longer, or the peer would be banned again for the same offence on return.
 const RETAINED: Duration = Duration::from_secs(10);
-/// Time after which a peer that was parted with has no score any more.
+/// Time after which a disconnected peer's score is certainly gone.
 pub(crate) const FORGOTTEN: Duration = Duration::from_secs(15);
 
 /// Weights that hold for a peer whatever the topic. `spare_loopback`: nodes of this machine are not
@@ -29,19 +29,19 @@ pub(crate) fn params(spare_loopback: bool) -> PeerScoreParams {
         topics: HashMap::new(),
         // Good conduct earns at most this much, so that no peer can save up for a spree of abuse.
         topic_score_cap: 40.0,
-        // What `limiter.rs` holds against a peer counts as it is.
+        // Penalties from `limiter.rs` count unscaled.
         app_specific_weight: 1.0,
-        // Beyond the threshold, peers behind one address lose by the square of the excess: many cheap
-        // identities on one host gain nothing. As many as may connect do not fall below the graylist
-        // threshold by this alone, for that gets a peer banned.
+        // Beyond the threshold, peers behind one address lose the square of the excess, so many cheap
+        // identities on one host gain nothing. At the connection limit per address, this penalty alone
+        // stays above the graylist threshold, which would get a peer banned.
         ip_colocation_factor_weight: -0.4,
         // A household, a lab or a mobile carrier may well share one address.
         ip_colocation_factor_threshold: 16.0,
-        // Nodes of one machine are nobody's sybils.
+        // Nodes on this machine are not treated as sybils.
         ip_colocation_factor_whitelist: loopback.into_iter().filter(|_| spare_loopback).collect(),
-        // Messages announced and not delivered are no offence: a send queue that a flood filled breaks
-        // hundreds of such promises at once, and the count costs its square. gossipsub bounds what it
-        // asks one peer for; packets in excess, grafting too, are counted by `watched.rs`.
+        // No penalty for messages announced but not delivered: a flooded send queue breaks hundreds of such
+        // promises at once, and the penalty is the square of the count. gossipsub limits what it requests
+        // from one peer; `watched.rs` counts excess packets, including grafts.
         behaviour_penalty_weight: 0.0,
         // Without weight the threshold never matters.
         behaviour_penalty_threshold: 6.0,
@@ -51,7 +51,7 @@ pub(crate) fn params(spare_loopback: bool) -> PeerScoreParams {
         decay_interval: Duration::from_secs(1),
         // Below this a counter is zero.
         decay_to_zero: 0.01,
-        // Reconnecting at once does not wash a peer clean.
+        // Reconnecting at once does not reset a peer's score.
         retain_score: RETAINED,
         // A full send queue is our burst, not the peer's fault: no weight at all. Scoring it would
         // make a busy publisher cut its own links one by one.
@@ -70,7 +70,7 @@ pub(crate) fn thresholds() -> PeerScoreThresholds {
         gossip_threshold: -20.0,
         // Below, our own messages are not sent to it.
         publish_threshold: -60.0,
-        // Below, everything it sends is ignored, and the node parts with it.
+        // Below, everything it sends is ignored, and the node disconnects it.
         graylist_threshold: -120.0,
         // Peer exchange at pruning is off, so this is out of reach.
         accept_px_threshold: 100.0,
@@ -112,8 +112,8 @@ pub(crate) fn topic() -> TopicScoreParams {
         mesh_failure_penalty_weight: 0.0,
         // Unused while the weight is zero.
         mesh_failure_penalty_decay: 0.5,
-        // Invalid messages cost the square of their count: one is a bad moment (out of the mesh
-        // for a while), four end the acquaintance.
+        // Invalid messages cost the square of their count: one removes the peer from the mesh for a while,
+        // four get it banned.
         invalid_message_deliveries_weight: -10.0,
         // They are forgotten within about half an hour.
         invalid_message_deliveries_decay: decay(1800),

@@ -1,4 +1,4 @@
-//! Which messages were taken in before. Pure: time comes in as an argument.
+//! Remembers accepted messages, to detect replays. Pure: time comes in as an argument.
 //!
 //! A message may be up to ten minutes old when it arrives (and up to two ahead of this node's clock),
 //! while gossipsub remembers ids for two minutes only. So ids are kept here for the whole time in
@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use crate::pace::Id;
 
-/// Half of an id is plenty to tell messages apart by chance, and forging one that collides with a
-/// given one gains nobody more than not sending.
+/// Half of a message id. That is enough to avoid accidental collisions, and forging a collision gains an
+/// attacker no more than withholding the message.
 type Short = [u8; 16];
 
 /// See the module documentation.
@@ -36,7 +36,7 @@ impl Seen {
         }
     }
 
-    /// Whether a message was taken in before.
+    /// Whether a message was seen before.
     pub(crate) fn contains(&self, id: &Id) -> bool {
         let id = short(id);
         self.young.contains(&id) || self.old.contains(&id)

@@ -1,8 +1,8 @@
 //! Who may have how much of the queue of messages that wait for a verdict. Pure.
 //!
-//! Each author may have as many messages wait as there are places left, and never more than a fixed
-//! number. So however many authors are loud at once, each gets the same share, and one as large stays
-//! free for those that are not.
+//! An author may have as many messages waiting as there are free slots, up to a fixed maximum. So all busy
+//! authors get the same share, however many there are, and one more such share stays free for the quiet
+//! ones.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -17,7 +17,7 @@ pub(crate) struct Shares<A> {
 }
 
 impl<A: Eq + Hash> Shares<A> {
-    /// A queue of so many `places`, of which one author may have `most`.
+    /// A queue with `places` slots, of which one author may use `most`.
     pub(crate) fn new(places: usize, most: usize) -> Self {
         Shares {
             places,
@@ -27,7 +27,7 @@ impl<A: Eq + Hash> Shares<A> {
         }
     }
 
-    /// What one author may have now.
+    /// The current limit for one author, in slots.
     fn share(&self) -> usize {
         self.most.min(self.places.saturating_sub(self.waiting))
     }
@@ -36,7 +36,7 @@ impl<A: Eq + Hash> Shares<A> {
         self.of.get(author).copied().unwrap_or(0)
     }
 
-    /// Takes a place for an author, if there is one for it.
+    /// Takes a slot for an author. Returns false if its share is used up.
     pub(crate) fn take(&mut self, author: A) -> bool {
         let free = self.has(&author) < self.share();
         if free {
@@ -46,7 +46,7 @@ impl<A: Eq + Hash> Shares<A> {
         free
     }
 
-    /// A message of an author was judged.
+    /// Frees an author's slot after a verdict.
     pub(crate) fn give_back(&mut self, author: &A) {
         if let Some(of) = self.of.get_mut(author) {
             *of = of.saturating_sub(1);
@@ -57,7 +57,7 @@ impl<A: Eq + Hash> Shares<A> {
         }
     }
 
-    /// Whether an author has more than half of what it may have.
+    /// Whether an author uses more than half of its share.
     pub(crate) fn is_far_ahead(&self, author: &A) -> bool {
         self.has(author) > self.share() / 2
     }

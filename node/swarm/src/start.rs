@@ -28,16 +28,16 @@ use crate::names::or_system;
 use crate::protocol::Names;
 use crate::stats::Counters;
 
-/// Log directives (in the syntax of `tracing_subscriber::EnvFilter`) that silence what the
-/// libraries underneath report as errors though it is daily life, such as a failed dial.
+/// Log directives (in the syntax of `tracing_subscriber::EnvFilter`) that silence routine events which the
+/// underlying libraries report as errors, such as a failed dial.
 pub const LOG_FILTER: &str = "rust_ipfs=warn,libp2p_gossipsub=error,libp2p_kad=error";
 
-/// Commands waiting for the network task.
+/// Capacity of the network task's command queue.
 const COMMANDS: usize = 256;
-/// Commands waiting for one connection. Room is taken only for those that do.
+/// Capacity of each connection's command queue. Memory is allocated only for queued commands.
 const COMMANDS_OF_ONE: NonZeroUsize = NonZeroUsize::new(64).unwrap();
-/// A connection that no protocol needs is kept this long: connections are what a small swarm
-/// consists of. Dead ones are found by ping.
+/// How long an idle connection is kept, in seconds. Long, because a small swarm depends on its connections.
+/// Dead ones are found by ping.
 const IDLE_SECONDS: u64 = 24 * 3600;
 /// How long a listener may take to name its first address.
 const LISTEN_TIME: Duration = Duration::from_secs(3);
@@ -56,10 +56,10 @@ pub async fn start(config: SwarmConfig) -> Result<(Swarm, Inbound), SwarmError> 
     start_with(config, SwarmOptions::default()).await
 }
 
-/// Starts a node like [`start`], with more than the ordinary switched on.
+/// Starts a node like [`start`], with additional options.
 ///
 /// # Errors
-/// Those of [`start`]; [`SwarmError::BadAddress`] also for a QUIC address beside a pre-shared key.
+/// Those of [`start`]; also [`SwarmError::BadAddress`] for a QUIC address combined with a pre-shared key.
 pub async fn start_with(
     config: SwarmConfig,
     options: SwarmOptions,
@@ -104,7 +104,7 @@ pub async fn start_with(
         met: config.mdns.then(|| commands.clone()),
         config: libp2p::swarm::Config::with_tokio_executor()
             .with_idle_connection_timeout(Duration::from_secs(IDLE_SECONDS))
-            // While commands for one connection find no room, those for all others wait.
+            // While one connection's queue is full, commands for all other connections wait.
             .with_notify_handler_buffer_size(COMMANDS_OF_ONE),
     };
     let driver = Driver::start(&keypair, behaviour, setting).map_err(failed)?;
@@ -132,7 +132,7 @@ pub async fn start_with(
         swarm.shutdown().await;
         return Err(error);
     }
-    // Only now: a peer met earlier would be told that this node listens nowhere.
+    // Dial only after listening: a peer contacted earlier would learn no listen addresses.
     let peers = bootstrap.into_iter().chain(public_dht).collect();
     swarm.send(Command::Bootstrap { peers }).await?;
     let peers = known_peers;
@@ -141,13 +141,13 @@ pub async fn start_with(
     Ok((swarm, ends.inbound))
 }
 
-/// Brings up the listeners. One for `::` on a machine without IPv6 has nothing to say, and waits.
+/// Brings up the listeners. A listener for `::` on a machine without IPv6 reports no address and stays pending.
 async fn listen_on(driver: &Driver, addrs: Vec<Multiaddr>) -> Result<(), SwarmError> {
     let refused = |addr: &Multiaddr, reason: String| SwarmError::Listen {
         addr: addr.to_string(),
         reason,
     };
-    // All of them before the first is listened on: the check of `::` takes the port for IPv4 too.
+    // Check all ports before listening on any: the check of `::` binds the port for IPv4 too.
     for addr in &addrs {
         port_is_free(addr).map_err(|error| refused(addr, error.to_string()))?;
     }
@@ -196,14 +196,14 @@ async fn open_store(store_dir: &Path) -> Result<Store, SwarmError> {
         Ok(files) => tracing::info!(files, "cleared what interrupted writes left behind"),
         Err(error) => tracing::warn!(%error, "cannot clear temporary files"),
     }
-    // The directories may be new: make their names last before any block goes into them.
+    // The directories may be new: sync them before any block goes into them.
     let parent = store_dir.parent().map(Path::to_owned);
     sync_dirs(parent.into_iter().chain([store_dir.to_owned()]).collect()).await?;
     Ok(store)
 }
 
 fn connection_limits(limits: &SwarmLimits) -> ConnectionLimits {
-    // Whoever comes leaves room for those this node goes to.
+    // Reserve a quarter of the connections for outbound dials.
     let incoming = limits.max_connections - limits.max_connections / 4;
     ConnectionLimits::default()
         .with_max_established(Some(limits.max_connections))

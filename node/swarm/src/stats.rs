@@ -4,8 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::Serialize;
 
-/// The statistics that are present numbers; those of stores and queues are of the last half
-/// second.
+/// The statistics that are gauges (current values). Those of stores and queues are up to half a second old.
 pub const PRESENT: [&str; 13] = [
     "connected",
     "connections",
@@ -27,7 +26,7 @@ pub const PRESENT: [&str; 13] = [
 pub struct SwarmStats {
     /// Messages published to at least one peer.
     pub published: u64,
-    /// Publishes that met full queues and were sent again.
+    /// Publishes that were retried because all send queues were full.
     pub publish_retries: u64,
     /// Copies of our own messages that one peer's full or stale queue lost.
     pub publish_dropped: u64,
@@ -61,20 +60,19 @@ pub struct SwarmStats {
     pub gossip_limited: u64,
     /// Requests closed because a peer sent too many, or too many bytes of them wait.
     pub requests_limited: u64,
-    /// Gossip messages ignored because they were taken in before, and longer ago than gossipsub
-    /// remembers.
+    /// Gossip messages ignored as replays that gossipsub's own duplicate cache no longer covered.
     pub replayed: u64,
     /// Requests that were malformed, too large, or too slow in arriving or being read.
     pub requests_bad: u64,
-    /// Replies not sent because those who asked do not read them.
+    /// Replies dropped because too many were waiting for their requesters to read them.
     pub replies_dropped: u64,
     /// Announcements and records for the DHT that were refused.
     pub records_refused: u64,
-    /// Peers parted with because there were enough.
+    /// Peers disconnected because this node had enough connections.
     pub parted: u64,
-    /// Blocks that peers want over bitswap, when last looked at.
+    /// Blocks that peers want over bitswap, at the last count.
     pub wants: u64,
-    /// Peers parted with because they wanted too many.
+    /// Peers disconnected because they wanted too many blocks.
     pub wants_cut: u64,
     /// Blocks received over bitswap.
     pub blocks_in: u64,
@@ -86,21 +84,21 @@ pub struct SwarmStats {
     pub dht_records: u64,
     /// Announcements of content by others kept in the DHT now.
     pub dht_provided: u64,
-    /// Bytes of gossip handed out and not yet judged.
+    /// Bytes of gossip that await a verdict.
     pub inbound_bytes: u64,
-    /// Bytes of requests handed out and not yet answered, and of replies not yet sent.
+    /// Bytes of unanswered requests and of unsent replies.
     pub request_bytes: u64,
-    /// Requests being answered or answers being sent.
+    /// Replies that are being sent.
     pub requests_open: u64,
     /// Messages that wait to be published.
     pub publish_waiting: u64,
-    /// Resident memory of the process in bytes; 0 where the system does not tell.
+    /// Resident memory of the process in bytes; 0 if the system does not report it.
     pub memory_bytes: u64,
     /// Times a peer was banned for misconduct.
     pub bans: u64,
     /// Peers banned now.
     pub banned: u64,
-    /// Addresses kept out now, for the banned peers that came from there.
+    /// IP addresses banned now because too many banned peers came from them.
     pub banned_ips: u64,
     /// As a relay: reservations granted, renewals not counted.
     pub reservations: u64,

@@ -1,19 +1,18 @@
-//! Which connections to give up. Pure: what there is and the time come in, peers go out.
+//! Which connections to close. Pure: takes the connections and the time, returns peers.
 //!
-//! Looking for something in the DHT leaves a connection with everybody who was asked, and in the end
-//! everybody is connected with everybody: each connection costs both sides memory and pings. A node that
-//! has more than it wants gives up what it dialled itself and does not need, down to half of what it
-//! wants. What others dialled is theirs to give up, so nobody is left alone, and no two nodes quarrel
-//! about a connection.
+//! A DHT look-up leaves a connection with every queried peer, until all nodes are connected with each
+//! other. Each connection costs both sides memory and pings. A node above its target closes outbound
+//! connections it does not need, keeping at least half its target as outbound ones. Only the dialling side
+//! closes a connection, so no node is isolated and no two nodes disagree about a connection.
 
 use std::time::{Duration, Instant};
 
-/// A connection is given up only when it is so old: while a swarm forms, whoever is parted with comes back
-/// at once, and each time costs more than a connection kept.
+/// Minimum age of a connection before it is closed. While a swarm forms, a disconnected peer comes back at
+/// once, and reconnecting costs more than keeping the connection.
 const YOUNG: Duration = Duration::from_secs(120);
-/// Nor is it when something was asked over it so lately: an answer may lead to the next question.
+/// How long a connection is kept after a request: a reply may lead to the next request.
 const IN_TALK: Duration = Duration::from_secs(3);
-/// Connections given up at a time.
+/// Maximum peers disconnected per call.
 const AT_ONCE: usize = 2;
 
 /// A connected peer, as far as it matters here.
@@ -24,11 +23,11 @@ pub(crate) struct Tie<P> {
     pub(crate) dialled: bool,
     /// Whether it is to stay connected whatever happens.
     pub(crate) needed: bool,
-    /// Whether gossip goes this way.
+    /// Whether the peer is in the gossip mesh.
     pub(crate) in_mesh: bool,
-    /// When it was connected with.
+    /// When the newest connection was established.
     pub(crate) since: Instant,
-    /// When it was last asked something, or asked something itself.
+    /// When a request was last sent to the peer or received from it.
     pub(crate) asked: Option<Instant>,
 }
 
@@ -39,8 +38,8 @@ impl<P> Tie<P> {
     }
 }
 
-/// The peers to part with, so that `target` remain, half of them at least dialled by this node. Those
-/// that gossip does not use go first, then those that came last.
+/// The peers to disconnect so that `target` remain, at least half of them dialled by this node. Peers
+/// outside the gossip mesh go first, then the most recently connected.
 pub(crate) fn surplus<P: Copy + Ord>(
     ties: impl IntoIterator<Item = Tie<P>>,
     target: usize,

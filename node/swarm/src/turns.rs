@@ -1,22 +1,21 @@
-//! A connection's protocols in turn.
+//! Fair polling of a connection's protocols.
 //!
-//! libp2p reads from a connection, and opens streams on it, only when none of its protocols has anything
-//! left to report. So a peer whose gossip never ends keeps every request on the same connection waiting:
-//! each step of one, such as agreeing on a protocol, would wait until all gossip read so far was passed on.
-//! [`InTurns`] lets a protocol report a little at a time and then says that it has nothing for now.
+//! libp2p reads from a connection, and opens streams on it, only when none of its protocols has an event
+//! left to report. So a peer that sends gossip nonstop starves every request on the same connection: each
+//! step of a request, such as protocol negotiation, would wait until all gossip read so far was passed on.
+//! [`InTurns`] lets a protocol report a few events and then yields.
 
 use std::task::{Context, Poll};
 
 use libp2p::swarm::handler::ConnectionEvent;
 use libp2p::swarm::{ConnectionHandler, ConnectionHandlerEvent, SubstreamProtocol};
 
-/// What a protocol may report in a row.
+/// Maximum events a protocol reports before it yields.
 const IN_A_ROW: u32 = 4;
 
 /// See the module documentation.
 pub(crate) struct InTurns<H> {
-    /// In a place of its own: libp2p moves the handlers of a connection about, and holds room for them
-    /// several times.
+    /// Boxed, because libp2p moves a connection's handlers around and reserves space for them several times.
     inner: Box<H>,
     reported: u32,
 }

@@ -1,9 +1,9 @@
-//! gossipsub behind two doors of our own.
+//! gossipsub with two input filters.
 //!
-//! What a peer sends that is not a valid message of a topic this node listens to never reaches
-//! `limiter.rs`: gossipsub drops it, but only after work, and it keeps messages of unknown topics for
-//! a while. So [`Watched`] counts what a peer sends before gossipsub looks at it and throws the
-//! excess away, and [`Known`] turns messages of unknown topics away before they are kept.
+//! Only valid messages on subscribed topics reach `limiter.rs`. gossipsub drops everything else, but only
+//! after processing it, and it caches messages of unknown topics for a while. So [`Watched`] rate-limits a
+//! peer's packets before gossipsub sees them, and [`Known`] rejects messages of unknown topics before they
+//! are cached.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -28,7 +28,7 @@ use crate::limiter::Bucket;
 use crate::stats::Counters;
 use crate::turns::InTurns;
 
-/// What gossipsub hears of a connection.
+/// An event from a connection's gossipsub handler.
 type Report = THandlerOutEvent<Gossip>;
 
 /// gossipsub that takes messages of known topics only, and keeps few topics of each peer.
@@ -36,11 +36,11 @@ pub(crate) type Gossip = gossipsub::Behaviour<Known, MaxCountSubscriptionFilter<
 
 /// Longest topic a peer may name, in bytes.
 const MAX_TOPIC_BYTES: usize = 192;
-/// Topics of one peer that are kept, and those it may name at once. What goes beyond is ignored.
+/// Maximum topics kept per peer; `MAX_TOPICS_AT_ONCE` is the maximum per packet. The excess is ignored.
 const MAX_TOPICS: usize = 64;
 const MAX_TOPICS_AT_ONCE: usize = 256;
 
-/// Lets a peer subscribe to whatever it likes, but not by names of any length.
+/// Lets a peer subscribe to any topic whose name is at most `MAX_TOPIC_BYTES` long.
 #[derive(Clone, Default)]
 pub(crate) struct Short;
 
@@ -59,8 +59,8 @@ pub(crate) fn subscriptions() -> MaxCountSubscriptionFilter<Short> {
     }
 }
 
-/// The topics this node listens to. Clones share them. gossipsub asks it to unpack each copy of a
-/// message before it looks whether it knows the message, so copies are counted here.
+/// The subscribed topics, shared between clones. gossipsub runs this transform on every copy of a message
+/// before its duplicate check, so copies are counted here.
 #[derive(Clone)]
 pub(crate) struct Known {
     topics: Arc<RwLock<HashSet<TopicHash>>>,
@@ -124,7 +124,7 @@ struct Count {
 }
 
 impl Watched {
-    /// Takes so many packets from a peer; `None` for any number.
+    /// Limits each peer's packets to `rate`; `None` for no limit.
     pub(crate) fn new(inner: Gossip, rate: Option<Rate>) -> Self {
         Watched {
             inner,
@@ -142,8 +142,7 @@ impl Watched {
             .collect()
     }
 
-    /// Counts something a peer sent, which makes as much work as so many messages; false when it is too
-    /// much.
+    /// Counts a packet that contains `messages` messages. Returns false if it exceeds the peer's limit.
     fn take(&mut self, peer: PeerId, messages: usize, now: Instant) -> bool {
         let Some(rate) = self.rate else {
             return true;
@@ -207,8 +206,8 @@ impl NetworkBehaviour for Watched {
         if let FromSwarm::ConnectionClosed(closed) = &event
             && closed.remaining_established == 0
         {
-            // A count that could be washed clean by reconnecting would be none: what is too much
-            // has been reported twice a second, and bans outlive connections.
+            // Reconnecting does not help a peer evade the limit: the excess is reported twice a second, and
+            // bans outlive connections.
             self.counts.remove(&closed.peer_id);
         }
         self.inner.on_swarm_event(event);

@@ -12,16 +12,16 @@ use serde_json::{Value, json};
 
 use crate::credentials::Heard;
 
-/// How long standings count as they were reckoned, seconds: vouches lose weight in days.
+/// How long computed standings are cached, in seconds. Vouches lose weight only over days.
 const RECKONED_S: u64 = 10;
-/// How long they do for what asks often, seconds.
+/// How long computed standings are cached for frequent callers, in seconds.
 const GOOD_FOR_S: u64 = 60;
-/// How long others' credentials are kept after their end, seconds.
+/// How long others' credentials are kept after they expire, in seconds.
 const KEPT_ON_S: u64 = 24 * 3600;
-/// Most status lists of one issuer that are told to others. One that is sound has one: the next says all
-/// that the last did.
+/// Maximum number of status lists per issuer that are shared with peers. A well-behaved issuer needs only one,
+/// because each new list covers the previous one.
 const MAX_LISTS: usize = 4;
-/// One issuer may have one in so many of the credentials kept.
+/// One issuer may fill at most `1 / SHARE` of the credential store.
 const SHARE: usize = 10;
 /// Later than the end of any credential, seconds since 1970: the year 9999.
 const FAR_S: u64 = 253_402_300_799;
@@ -32,26 +32,25 @@ pub struct Kept {
     pub document: Value,
     /// Whether a twin of this node issued it.
     pub own: bool,
-    /// Whether it is told to the swarm.
+    /// Whether it is shared with the swarm.
     pub public: bool,
 }
 
 #[derive(Debug)]
 struct Slot {
     kept: Kept,
-    /// What it says, once its signature was found to hold.
+    /// Its content, once its signature is verified.
     verified: Option<Verified>,
-    /// When it ends, seconds since 1970; one that never holds has ended.
+    /// When it expires, in seconds since 1970. A credential that is never valid counts as expired.
     until_s: Option<u64>,
 }
 
-/// The status lists of one issuer. They are unpacked when they are looked at: some bytes may be a list of a
-/// megabyte.
+/// The status lists of one issuer. They are decompressed on demand, because a few bytes can expand to a megabyte.
 #[derive(Debug, Default)]
 struct Lists {
-    /// Everything that any of them ever took back, as [`StatusList::encoded`] has it.
+    /// The union of all their revocations, in the format of [`StatusList::encoded`].
     taken: String,
-    /// Those that are told to others, none of which covers another.
+    /// The lists shared with peers. None of them covers another.
     told: Vec<Value>,
 }
 
@@ -60,7 +59,7 @@ impl Lists {
         StatusList::decoded(issuer, &self.taken).unwrap_or_else(|_| StatusList::new(issuer))
     }
 
-    /// Those told to others, unpacked.
+    /// The lists shared with peers, decompressed.
     fn told(&self, issuer: &Did) -> impl Iterator<Item = (StatusList, &Value)> {
         self.told.iter().filter_map(move |document| {
             let encoded = document["credentialSubject"]["encodedList"].as_str()?;
@@ -69,8 +68,8 @@ impl Lists {
     }
 }
 
-/// Whether a status list is one that a node makes. One with an end could cover an honest one, take its place
-/// with others, and be gone in an hour.
+/// Whether a status list has the form that nodes issue. A list with an expiry could cover an honest one, replace
+/// it on other nodes, and expire an hour later.
 pub fn is_sound(list: &StatusList, document: &Value) -> bool {
     let ends = [&document["validUntil"], &document["proof"]["expires"]];
     list.id == list_id(&list.issuer)
@@ -88,8 +87,7 @@ struct Reckoned {
     standings: Reputations,
 }
 
-/// The credentials and the status lists that are known, by the id of the one and the issuer of the
-/// other.
+/// The known credentials by id, and the known status lists by issuer.
 #[derive(Debug, Default)]
 pub struct CredentialStore {
     slots: BTreeMap<String, Slot>,
@@ -97,8 +95,8 @@ pub struct CredentialStore {
     reckoned: Option<Reckoned>,
 }
 
-/// What becomes of a notice that is refused for `error`. Clocks differ and a message takes its time:
-/// what is only early or late is no fault of who passed it on.
+/// Classifies a notice that failed with `error`. Clocks differ and messages take time, so a notice that is only
+/// early or late is not blamed on the peer that forwarded it.
 pub fn refused(error: &CredentialError) -> Heard {
     match error {
         CredentialError::NotYetValid { .. }
@@ -117,7 +115,7 @@ impl Slot {
         let verified = verify(&kept.document, now_s).ok();
         let until_s = match &verified {
             Some(verified) => verified.valid_until_s.map(seconds),
-            // Its time is over, or has not come, or it was damaged.
+            // It is expired, not yet valid, or corrupt.
             None => match verify(&kept.document, FAR_S) {
                 Ok(verified) => verified.valid_until_s.map(seconds),
                 Err(CredentialError::Expired { valid_until, .. }) => Some(seconds(valid_until)),
@@ -131,12 +129,12 @@ impl Slot {
         }
     }
 
-    /// What it says, where it holds at `now_s`.
+    /// The credential's content, if it is valid at `now_s`.
     fn at(&mut self, now_s: u64) -> Option<&Verified> {
         if self.until_s.is_some_and(|until| until < now_s) {
             return None;
         }
-        // One that came early may hold by now; and a proof may end before what it proves.
+        // A credential that arrived early may be valid by now, and a proof may expire before its credential.
         if self.verified.is_none() || !self.kept.document["proof"]["expires"].is_null() {
             self.verified = verify(&self.kept.document, now_s).ok();
         }
@@ -184,13 +182,13 @@ impl CredentialStore {
         store
     }
 
-    /// Puts a credential up, or another in its place.
+    /// Inserts or replaces a credential.
     pub fn put(&mut self, id: String, kept: Kept, now_s: u64) {
         self.slots.insert(id, Slot::new(kept, now_s));
         self.reckoned = None;
     }
 
-    /// Takes credentials away.
+    /// Removes credentials.
     pub fn remove(&mut self, ids: &[String]) {
         for id in ids {
             self.slots.remove(id);
@@ -198,9 +196,9 @@ impl CredentialStore {
         self.reckoned = None;
     }
 
-    /// Puts up an issuer's status list, in place of those it covers. What it takes back is taken back for
-    /// good. Where as many are told of its issuer as may be, it is not told: pushed out by lists of whoever
-    /// has a stolen key, one would take its revocations along.
+    /// Adds an issuer's status list, replacing the lists it covers. Its revocations are permanent. If the issuer
+    /// already has `MAX_LISTS` shared lists, the new one is not shared. Otherwise lists signed with a stolen key
+    /// could evict an honest list, and its revocations with it.
     pub fn put_list(&mut self, list: StatusList, document: Value) {
         self.reckoned = None;
         let lists = self.with_list(&list, document);
@@ -220,21 +218,21 @@ impl CredentialStore {
         }
     }
 
-    /// What is to be stored of an issuer's status lists so that another can be put up.
+    /// The documents to store for the issuer's status lists once `list` is added.
     pub fn stored_with(&self, list: &StatusList, document: Value) -> Vec<Value> {
         let Lists { taken, told } = self.with_list(list, document);
         let taken = json!({"issuer": list.issuer, "taken": taken});
         std::iter::once(taken).chain(told).collect()
     }
 
-    /// Whether this very status list is up.
+    /// Whether exactly this status list is among the shared ones.
     pub fn has_list(&self, document: &Value) -> bool {
         let issuer = document["issuer"].as_str().map(str::parse::<Did>);
         let lists = issuer.and_then(|issuer| self.lists.get(&issuer.ok()?));
         lists.is_some_and(|lists| lists.told.contains(document))
     }
 
-    /// The status lists that stay beside another of their issuer.
+    /// The issuer's shared status lists that `list` does not cover.
     fn beside(&self, list: &StatusList) -> Vec<Value> {
         let lists = self.lists.get(&list.issuer).into_iter();
         lists
@@ -244,20 +242,20 @@ impl CredentialStore {
             .collect()
     }
 
-    /// Everything that an issuer is known to have taken back.
+    /// All known revocations of an issuer.
     fn taken_by(&self, issuer: &Did) -> StatusList {
         let lists = self.lists.get(issuer);
         lists.map_or_else(|| StatusList::new(issuer), |lists| lists.taken(issuer))
     }
 
-    /// Takes an issuer's status lists away.
+    /// Removes an issuer's status lists.
     pub fn remove_lists(&mut self, issuer: &Did) {
         self.lists.remove(issuer);
         self.reckoned = None;
     }
 
-    /// Where there are `most` issuers of status lists or more, one of whom no credential is kept, and
-    /// who is not `needed`.
+    /// Picks an issuer whose status lists can be evicted: one that has no credential here and is not `needed`.
+    /// Returns `None` while there are fewer than `most` issuers of lists.
     pub fn spare_list(&self, most: usize, needed: impl Fn(&Did) -> bool) -> Option<Did> {
         let mut issuers = self.lists.keys().filter(|_| self.lists.len() >= most);
         issuers
@@ -265,13 +263,13 @@ impl CredentialStore {
             .cloned()
     }
 
-    /// The places that an issuer is known to have taken back.
+    /// The status list indices that an issuer is known to have revoked.
     pub fn revoked_by(&self, issuer: &Did) -> Vec<u64> {
         self.taken_by(issuer).revoked().collect()
     }
 
-    /// Whether `list` is of no use: one that is told covers it, or it would not be told and all that it
-    /// takes back is taken back.
+    /// Whether `list` adds nothing: a shared list covers it, or it would not be shared and all its revocations
+    /// are known.
     pub fn knows(&self, list: &StatusList) -> bool {
         self.lists.get(&list.issuer).is_some_and(|lists| {
             lists
@@ -281,19 +279,19 @@ impl CredentialStore {
         })
     }
 
-    /// The status lists of an issuer that are told to others.
+    /// The status lists of an issuer that are shared with peers.
     pub fn lists_of(&self, issuer: &Did) -> Vec<Value> {
         let lists = self.lists.get(issuer);
         lists.map_or_else(Vec::new, |lists| lists.told.clone())
     }
 
-    /// Whether a credential stands by its issuer's status lists; `None` where it has a place in one and
-    /// none is known.
+    /// Checks a credential against its issuer's status lists. Returns `None` if it has a status entry but no list
+    /// of its issuer is known.
     pub fn status(&self, verified: &Verified) -> Option<Result<(), CredentialError>> {
         status(&self.lists, verified)
     }
 
-    /// Whether one more credential of `issuer` that was heard of is kept, where `most` may be.
+    /// Whether there is room for another received credential of `issuer`, given a capacity of `most`.
     pub fn takes(&self, issuer: &Did, most: usize) -> bool {
         let slots = self.slots.values();
         let theirs = slots.filter(|slot| slot.kept.document["issuer"] == issuer.as_str());
@@ -328,8 +326,7 @@ impl CredentialStore {
                 .any(|slot| slot.kept.document["credentialSubject"]["id"] == did.as_str())
     }
 
-    /// What is told to others at `now_s`: credentials that hold, and status lists; at most `limit` of
-    /// each.
+    /// The valid credentials and the status lists to share with peers at `now_s`, at most `limit` of each.
     pub fn public(&mut self, limit: usize, now_s: u64) -> (Vec<String>, Vec<String>) {
         let credentials = self
             .slots
@@ -348,8 +345,8 @@ impl CredentialStore {
         )
     }
 
-    /// Credentials heard of from others that ended a day ago or longer. What a user brought for this
-    /// node alone stays, and so does what cannot be read.
+    /// Ids of others' public credentials that expired more than a day ago. Excludes those that a user added for
+    /// this node only, and unreadable ones.
     pub fn over(&self, now_s: u64) -> Vec<String> {
         self.slots
             .iter()
@@ -362,21 +359,20 @@ impl CredentialStore {
             .collect()
     }
 
-    /// Everybody's standing as it was last reckoned, where that was not long before `now_s` and nothing
-    /// changed since.
+    /// The cached standings, if they are recent at `now_s` and nothing has changed since.
     pub fn reckoned(&self, now_s: u64) -> Option<Reputations> {
         let reckoned = self.reckoned.as_ref()?;
         (now_s.abs_diff(reckoned.at_s) < GOOD_FOR_S).then(|| reckoned.standings.clone())
     }
 
-    /// What was reckoned counts no more.
+    /// Invalidates the cached standings.
     pub fn reckon_anew(&mut self) {
         self.reckoned = None;
     }
 
-    /// Everybody's standing as `roots` see it at `now_s`, at most a few seconds old. `current` gives the
-    /// DID in force for one whose key was changed: what it said, and what was said of it, goes on for
-    /// its heir. Either name leads to the standing.
+    /// Everybody's standing as `roots` see it at `now_s`, at most a few seconds old. `current` maps a DID whose
+    /// key was rotated to its successor, which inherits the vouches by and about the old DID. The result has the
+    /// standing under both DIDs.
     pub fn standings(
         &mut self,
         roots: Vec<Did>,
@@ -403,7 +399,7 @@ impl CredentialStore {
             .slots
             .values_mut()
             .filter_map(|slot| slot.at(now_s))
-            // A vouch that comes before its issuer's list counts until the list is here: peers tell both.
+            // A vouch that arrives before its issuer's list counts until the list arrives. Peers send both.
             .filter(|verified| status(lists, verified).is_none_or(|status| status.is_ok()))
             .filter_map(|verified| match &verified.claims {
                 Claims::Reputation {

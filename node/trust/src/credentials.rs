@@ -1,4 +1,4 @@
-//! The credentials a node keeps, what was taken back of them, and the reputation that follows.
+//! The credentials a node keeps, their revocations, and the resulting reputation.
 
 use std::sync::{Arc, PoisonError};
 
@@ -22,13 +22,13 @@ use crate::{
     revocations::Account,
 };
 
-/// Most credentials kept of what others tell.
+/// Number of stored credentials at which no more are accepted from peers.
 const MAX_KEPT: usize = 10_000;
 
-/// Most status lists kept, but for those of issuers with a credential here.
+/// Maximum number of issuers whose status lists are kept. Issuers with a credential here are never evicted.
 const MAX_LISTS: usize = 256;
 
-/// The keys of this node's twins, and what became of those of others.
+/// Access to the keys of this node's twins, and to the key rotations of others.
 pub trait Keys: Send + Sync {
     /// The key with this DID, where a twin of this node has it or had it.
     ///
@@ -36,34 +36,34 @@ pub trait Keys: Send + Sync {
     /// [`ApiError`] where it cannot be read.
     fn signing(&self, did: &str) -> Result<Option<SigningIdentity>, ApiError>;
 
-    /// The DID in force for `did`: itself, or what took its place.
+    /// The current DID for `did`: itself, or its successor after a key rotation.
     ///
     /// # Errors
     /// [`ApiError`] where the store fails.
     fn current(&self, did: &Did) -> Result<Did, ApiError>;
 }
 
-/// Why a credential is not believed.
+/// Why a credential is not trusted.
 #[derive(Debug, thiserror::Error)]
 pub enum Doubt {
-    /// It does not hold.
+    /// It is invalid.
     #[error(transparent)]
     Bad(#[from] CredentialError),
-    /// It may have been taken back, and nobody here can tell.
+    /// It may have been revoked, and this node cannot check that.
     #[error("whether it was revoked is not known: the status list of its issuer {0} was not found")]
     Unchecked(Did),
 }
 
-/// What became of a credential or a status list that was heard of.
+/// The result of receiving a credential or a status list.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Heard {
     /// It was new and is kept.
     New,
     /// It was known, or something newer is.
     Known,
-    /// It holds, and is of no concern here.
+    /// It is valid, but not relevant to this node.
     Passing,
-    /// It does not hold.
+    /// It is invalid.
     Bad(String),
 }
 
@@ -76,8 +76,8 @@ pub struct Credentials {
     keys: Arc<dyn Keys>,
     /// Held while a status list changes.
     writing: Mutex<()>,
-    /// What is in store, verified. Behind a lock, as it is asked from anywhere; never held over an
-    /// await.
+    /// Verified cache of the stored credentials. Behind a lock because it is used from anywhere; never held
+    /// across an await.
     known: std::sync::Mutex<Option<CredentialStore>>,
 }
 
@@ -87,7 +87,7 @@ fn id_of(document: &Value) -> Result<String, ApiError> {
 }
 
 impl Credentials {
-    /// Those in `store`. `node` and its twins are where trust begins.
+    /// The credentials in `store`. `node` and its twins are the trust roots.
     #[must_use]
     pub fn new(node: Did, store: Store, keys: Arc<dyn Keys>) -> Self {
         Self {
@@ -100,7 +100,7 @@ impl Credentials {
         }
     }
 
-    /// What is in store, for a look or a change; read from the store the first time.
+    /// Runs `with` on the cache, which is loaded from the store on first use.
     fn known<T>(&self, with: impl FnOnce(&mut CredentialStore) -> T) -> Result<T, ApiError> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let known = match &mut *known {
@@ -123,14 +123,14 @@ impl Credentials {
         Ok(with(known))
     }
 
-    /// Stores a credential, and puts it up.
+    /// Stores a credential and adds it to the cache.
     async fn keep(&self, id: String, kept: Kept, batch: Batch) -> Result<(), ApiError> {
         let batch = batch.document(format!("credential/{id}"), json!(kept));
         self.store.write(batch).await?;
         self.known(|known| known.put(id, kept, now_ms() / 1000))
     }
 
-    /// Stores a status list, and puts it up. The caller holds `writing`.
+    /// Stores a status list and adds it to the cache. The caller holds `writing`.
     async fn keep_list(
         &self,
         list: StatusList,
@@ -155,7 +155,7 @@ impl Credentials {
         })
     }
 
-    /// Signs the status list that `account` tells, and keeps both. The caller holds `writing`.
+    /// Signs the status list of `account`, and stores both. The caller holds `writing`.
     async fn tell(
         &self,
         issuer: &SigningIdentity,
@@ -172,8 +172,8 @@ impl Credentials {
         self.keep_list(list, document, batch).await
     }
 
-    /// The status lists of an issuer, as they are told to others. A twin of this node that issued
-    /// something and has no list gets one.
+    /// The status lists of an issuer that are shared with peers. Creates one for a twin of this node that has
+    /// issued something but has no list.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -189,7 +189,7 @@ impl Credentials {
         Ok(known.iter().map(Value::to_string).collect())
     }
 
-    /// Removes others' credentials that are long over.
+    /// Removes others' credentials that expired long ago.
     ///
     /// # Errors
     /// [`ApiError`] where the store fails.
@@ -205,7 +205,7 @@ impl Credentials {
         self.known(|known| known.remove(&over))
     }
 
-    /// Verifies a credential, and that it was not taken back as far as is known here.
+    /// Verifies a credential, and that it is not revoked as far as this node knows.
     ///
     /// # Errors
     /// [`Doubt`].
@@ -283,7 +283,7 @@ impl Credentials {
             own: true,
             public,
         };
-        // Who checks the credential wants a list that does not take it back.
+        // Verifiers need a status list that shows the credential is not revoked.
         if self.known(|known| known.lists_of(issuer.did()).is_empty())? {
             self.tell(issuer, &account, Batch::new()).await?;
         }
@@ -294,10 +294,10 @@ impl Credentials {
         Ok(document)
     }
 
-    /// Keeps a credential that somebody brought. Whether it was revoked may be known later.
+    /// Stores a submitted credential. Its revocation status may become known only later.
     ///
     /// # Errors
-    /// [`ApiError::Invalid`] where it does not hold.
+    /// [`ApiError::Invalid`] if the credential is invalid.
     pub async fn add(&self, request: AddCredential) -> Result<CredentialView, ApiError> {
         if let Err(Doubt::Bad(error)) = self.check(&request.document) {
             return Err(ApiError::invalid(error.to_string()));
@@ -313,7 +313,7 @@ impl Credentials {
         self.view(id, kept)
     }
 
-    /// Takes a credential back; gives it and its issuer, whose status list says so.
+    /// Revokes a credential. Returns it and its issuer, whose status list now has the revocation.
     ///
     /// # Errors
     /// [`ApiError::NotFound`], and [`ApiError::Conflict`] where no twin of this node issued it.
@@ -347,12 +347,12 @@ impl Credentials {
         Ok((self.view(id, kept)?, issuer.did().clone()))
     }
 
-    /// Hears of a credential.
+    /// Handles a credential received from a peer.
     pub async fn hear_credential(&self, document: &str) -> Heard {
         let Ok(document) = serde_json::from_str::<Value>(document) else {
             return Heard::Bad("it is not JSON".to_owned());
         };
-        // Before anything is verified: most of what peers tell is known already.
+        // Check before verifying: most credentials that peers send are known already.
         let id = id_of(&document);
         let is_known = |id| self.known(|known| known.get(id).is_some());
         if id.as_ref().is_ok_and(|id| is_known(id).unwrap_or(false)) {
@@ -366,7 +366,7 @@ impl Credentials {
         let (Ok(id), Ok(true)) = (id, room) else {
             return Heard::Passing;
         };
-        // Only those who are believed are listened to: strangers cannot fill the known.
+        // Accept only trusted issuers, so that strangers cannot fill the store.
         let believed = self
             .standing(&verified.issuer)
             .is_ok_and(|standing| standing.standing > 0.0);
@@ -387,8 +387,8 @@ impl Credentials {
         }
     }
 
-    /// Hears of a status list. It is kept where its issuer is the one `wanted`, a twin of this node, or
-    /// one of whom something is kept.
+    /// Handles a status list received from a peer. It is kept if its issuer is `wanted`, is a twin of this node,
+    /// or already has a credential or list here.
     pub async fn hear_list(&self, document: &str, wanted: Option<&Did>) -> Heard {
         let Ok(document) = serde_json::from_str::<Value>(document) else {
             return Heard::Bad("it is not JSON".to_owned());
@@ -427,7 +427,7 @@ impl Credentials {
         }
     }
 
-    /// The credentials and the status lists that are told to others, at most `limit` of each.
+    /// The credentials and status lists to share with peers, at most `limit` of each.
     pub fn public(&self, limit: usize) -> (Vec<String>, Vec<String>) {
         self.known(|known| known.public(limit, now_ms() / 1000))
             .unwrap_or_default()
@@ -485,12 +485,12 @@ impl Credentials {
         self.known(|known| known.standings(roots, current, now_ms() / 1000))
     }
 
-    /// A key took the place of another: standings are reckoned anew.
+    /// Invalidates the cached standings after a key rotation.
     pub fn key_changed(&self) {
         let _ = self.known(CredentialStore::reckon_anew);
     }
 
-    /// How far `did` is believed.
+    /// How much `did` is trusted.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -498,7 +498,7 @@ impl Credentials {
         Ok(self.standings()?.get(did).cloned().unwrap_or_default())
     }
 
-    /// How far `did` is believed, from 0 to 1, as it was a minute ago at the most: for what asks often.
+    /// How much `did` is trusted, from 0 to 1. For frequent callers: the value may be up to a minute old.
     pub fn reputation(&self, did: &Did) -> f64 {
         let seen = self.known(|known| known.reckoned(now_ms() / 1000));
         let seen = match seen {

@@ -21,7 +21,7 @@ use tokio::sync::{Mutex, Semaphore};
 /// Most contexts that are kept.
 const MAX_KEPT: usize = 64;
 const PREFIX: &str = "context/";
-/// What is said of the content of every such credential, apart from its proof.
+/// The note on the content of every foreign credential, independent of its proof.
 const MEANING: &str = "this node gives its content no meaning, and it counts for no reputation";
 const RENAMABLE: &str = "; it defines terms itself, which its signature does not cover: read its \
                          @context before you rely on the names of its members";
@@ -31,11 +31,11 @@ pub struct ForeignCredentials {
     store: Store,
     /// Held while the contexts change.
     writing: Mutex<()>,
-    /// JSON-LD may keep a processor busy for a second, so one credential is read at a time.
+    /// JSON-LD processing can take a second of CPU time, so one credential is read at a time.
     reading: std::sync::Arc<Semaphore>,
 }
 
-/// Why there is no verdict in favour.
+/// Why a credential is invalid or cannot be checked.
 #[derive(Debug, thiserror::Error)]
 enum Objection {
     #[error(transparent)]
@@ -87,8 +87,8 @@ impl ForeignCredentials {
     /// Keeps a context, in place of an earlier one with its URL.
     ///
     /// # Errors
-    /// [`ApiError::Invalid`] for what is no context, [`ApiError::Conflict`] for one that is built in and
-    /// where 64 are kept.
+    /// [`ApiError::Invalid`] if it is not a context; [`ApiError::Conflict`] if it is built in or 64 are kept
+    /// already.
     pub async fn add_context(&self, context: AddContext) -> Result<ContextView, ApiError> {
         let url = &context.url;
         check_context(url, &context.document)
@@ -132,12 +132,12 @@ impl ForeignCredentials {
         Ok(kept)
     }
 
-    /// The verdict on a credential, as the tool `vc_verify` answers it. The contexts `given`, by URL, come
-    /// before those that are kept. `fetch` gets the document of a `did:web` issuer; it is `None` unless the user
+    /// The verdict on a credential, as the tool `vc_verify` returns it. The contexts `given`, by URL, take
+    /// precedence over stored ones. `fetch` gets the document of a `did:web` issuer; it is `None` unless the user
     /// asks.
     ///
     /// # Errors
-    /// [`ApiError`] where the node itself fails. A credential that does not hold is no error.
+    /// [`ApiError`] if the node itself fails. An invalid credential is not an error.
     pub async fn verdict<E: ToString, F: Future<Output = Result<Party, E>>>(
         &self,
         credential: Value,
@@ -188,7 +188,7 @@ impl ForeignCredentials {
     }
 }
 
-/// The answer for a credential whose proof and dates hold.
+/// The answer for a credential whose proof and dates are valid.
 fn in_favour(verified: &Foreign) -> Value {
     let warning = if verified.renamable { RENAMABLE } else { "" };
     let mut answer = json!({
@@ -201,7 +201,7 @@ fn in_favour(verified: &Foreign) -> Value {
         "renamable": verified.renamable,
         "meaning": format!("{MEANING}{warning}"),
     });
-    // As with our own: what may have been revoked is not believed.
+    // As with our own credentials, one that may have been revoked is not trusted.
     if verified.revocable {
         answer["revocation"] = json!("unknown");
         answer["code"] = json!("revocation-unknown");
@@ -213,7 +213,7 @@ fn in_favour(verified: &Foreign) -> Value {
     answer
 }
 
-/// The answer for a credential that does not hold, or cannot be checked.
+/// The answer for a credential that is invalid or cannot be checked.
 fn against(objection: &Objection) -> Value {
     use CredentialError::{Expired, NotYetValid, Proof};
     use ForeignError::{

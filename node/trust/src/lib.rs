@@ -1,7 +1,7 @@
-//! Whom this node believes: credentials, what was taken back of them, and the reputation that follows.
+//! Whom this node trusts: credentials, their revocations, and the resulting reputation.
 //!
-//! Start reading at [`Credentials`]. What is pure is in `credential_store`; the keys of twins come in by
-//! [`Keys`]. Credentials under contexts that are not ours are checked by [`ForeignCredentials`].
+//! Start reading at [`Credentials`]. The pure logic is in `credential_store`, and [`Keys`] provides the twins'
+//! keys. [`ForeignCredentials`] checks credentials under contexts that are not ours.
 
 mod credential_store;
 mod credentials;

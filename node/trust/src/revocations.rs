@@ -1,6 +1,6 @@
-//! An issuer's own account of its status list: which places it gave to credentials, and which of them
-//! it took back. It belongs to the issuer's key, and so goes into its backup: a key without it would
-//! give a place twice, and publish a list that forgets what was revoked.
+//! An issuer's own record of its status list: which indices it assigned to credentials, and which it revoked. The
+//! record belongs to the issuer's key and is backed up with it. Without it, the key would assign an index twice
+//! and publish a list that omits earlier revocations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ const PREFIX: &str = "statuslist/";
 /// The account of one issuer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
-    /// Places below it were given in order, by earlier versions.
+    /// Earlier versions assigned the indices below this one, in order.
     #[serde(default)]
     next: u64,
     #[serde(default)]
@@ -33,7 +33,7 @@ impl Account {
     /// The account of `issuer`; `None` where it has issued nothing yet.
     ///
     /// # Errors
-    /// Those of every read, and [`StoreError::Corrupt`] where it makes no sense.
+    /// Any read error, and [`StoreError::Corrupt`] if the account cannot be parsed.
     pub fn of(store: &Store, issuer: &Did) -> Result<Option<Self>, StoreError> {
         let name = Self::name(issuer);
         let value = store.document(&name)?;
@@ -47,8 +47,8 @@ impl Account {
             })
     }
 
-    /// Gives a free place: the first from `start` on. Drawn at random, places tell nobody how much was
-    /// issued, and two copies of one key hardly ever give the same. `None` where none is free.
+    /// Assigns the first free index from `start` on; `None` if none is free. Random indices hide how many
+    /// credentials were issued, and two copies of one key rarely assign the same one.
     pub fn give(&mut self, start: u64) -> Option<u64> {
         let places = (0..PLACES).map(|step| (start % PLACES + step) % PLACES);
         let place = places
@@ -58,12 +58,12 @@ impl Account {
         Some(place)
     }
 
-    /// Takes what has one of these places back.
+    /// Revokes the credentials with these indices.
     pub fn revoke(&mut self, places: impl IntoIterator<Item = u64>) {
         self.revoked.extend(places);
     }
 
-    /// The status list that says so.
+    /// The status list with this account's revocations.
     pub fn list(&self, issuer: &Did) -> StatusList {
         let mut list = StatusList::new(issuer);
         for place in &self.revoked {
@@ -72,7 +72,7 @@ impl Account {
         list
     }
 
-    /// Takes in another account of the same issuer: what either knows is so.
+    /// Merges in another account of the same issuer, as a union.
     fn join(&mut self, other: Self) {
         self.next = self.next.max(other.next);
         self.given.extend(other.given);
@@ -83,15 +83,15 @@ impl Account {
 /// Every account, by name, for a backup.
 ///
 /// # Errors
-/// Those of every read.
+/// Any read error.
 pub fn all(store: &Store) -> Result<BTreeMap<String, Value>, StoreError> {
     Ok(store.documents(PREFIX)?.into_iter().collect())
 }
 
-/// Takes the accounts of a backup in, beside what is known here.
+/// Merges the accounts of a backup into the stored ones.
 ///
 /// # Errors
-/// Those of every read and write.
+/// Any read or write error.
 pub async fn restore(store: &Store, accounts: BTreeMap<String, Value>) -> Result<(), StoreError> {
     let mut batch = Batch::new();
     for (name, value) in accounts {

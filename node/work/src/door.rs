@@ -7,7 +7,7 @@ use pagi_messages::{
 };
 use pagi_task::{Refusal, TaskMessage};
 
-/// Largest task message, in bytes: the largest output, its signature, and room.
+/// Maximum size of a task message, in bytes: the largest output, its signature, and some headroom.
 pub const MAX_TASK_BYTES: usize = 96 * 1024;
 
 /// Why a message is not acted on.
@@ -39,7 +39,7 @@ pub enum Rejection {
     /// Its timestamp is too far from this node's clock.
     #[error("sent at {0}, too far from this node's clock")]
     OutOfTime(u64),
-    /// The node has no time for it now.
+    /// The node is busy or stopping.
     #[error("the node is busy or stopping")]
     Busy,
 }
@@ -73,7 +73,7 @@ pub fn gossiped(
     Ok(message)
 }
 
-/// Reads a message that `sender` brought to this node alone.
+/// Reads a message that `sender` sent directly to this node.
 ///
 /// # Errors
 /// [`Rejection`].

@@ -31,11 +31,11 @@ use crate::{
     view,
 };
 
-/// Commands that may wait.
+/// Maximum number of queued commands.
 const QUEUE: usize = 256;
-/// Messages on their way out at a time; the machine repeats what finds no place.
+/// Maximum number of outgoing messages in flight. Further ones are dropped, and the machine resends them.
 const ON_THE_WAY: usize = 64;
-/// What this node can do is looked up at most this often.
+/// Minimum interval between lookups of this node's capabilities.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 /// What a driver is made of.
@@ -46,13 +46,13 @@ pub struct Parts {
     pub config: Config,
     /// Where tasks are kept.
     pub store: Store,
-    /// The way to other nodes.
+    /// The transport to other nodes.
     pub wire: Arc<dyn Wire>,
-    /// Where the work of others is done.
+    /// Runs other nodes' goals.
     pub bench: Arc<dyn Bench>,
 }
 
-/// Takes up the stored tasks. Nothing happens before [`Driver::run`].
+/// Loads the stored tasks. Nothing happens before [`Driver::run`].
 ///
 /// # Errors
 /// [`StoreError`] where the stored tasks cannot be read.
@@ -91,19 +91,19 @@ pub struct Driver {
     queue: mpsc::Receiver<Command>,
     reports: mpsc::Sender<Report>,
     reported: mpsc::Receiver<Report>,
-    /// The work of others that runs, with its attempt.
+    /// Running jobs for other nodes, each with its attempt number.
     jobs: BTreeMap<TaskKey, (u32, AbortHandle)>,
     running: JoinSet<()>,
     places: Arc<Semaphore>,
     news: Newsroom,
-    /// What the message under way means to those who watch; told before what follows from it.
+    /// The watchers' update for the message being handled. It is sent before any updates that the message causes.
     heard: Option<(TaskId, TaskNews)>,
     looked: Option<Instant>,
 }
 
 impl Driver {
-    /// Drives until `stop`, or until the store can be read no more. Work that runs then is begun
-    /// again at the next start.
+    /// Runs until `stop`, or until the store becomes unreadable. Jobs still running then are restarted at the
+    /// next start.
     pub async fn run(mut self, stop: CancellationToken) {
         if let Err(error) = self.work(&stop).await {
             tracing::error!(%error, "no tasks are worked on any more: the store fails");
@@ -221,7 +221,7 @@ impl Driver {
         Ok(())
     }
 
-    /// What a message means to those who watch an own task, if the machine takes it.
+    /// The update for watchers of one of this node's tasks, to be sent if the machine accepts the message.
     fn told(&self, message: &Verified<TaskMessage>) -> Option<(TaskId, TaskNews)> {
         let node = message.author().to_string();
         match message.body() {
@@ -295,11 +295,11 @@ impl Driver {
         self.drive(input).await.map(drop)
     }
 
-    /// Gives the machine an input and carries out what it answers. Where the store fails, what the
-    /// machine decided is void: it goes on from what is stored, as after a crash.
+    /// Feeds the machine an input and executes its outputs. If the store fails, the machine's decisions are
+    /// discarded and it is rebuilt from the store, as after a crash.
     ///
     /// # Errors
-    /// [`StoreError`] where what is stored cannot be read either.
+    /// [`StoreError`] if the store cannot be read either.
     async fn drive(&mut self, input: Input) -> Result<Driven, StoreError> {
         match self.try_drive(input).await {
             Ok(None) => Ok(Driven::Done),
@@ -338,7 +338,7 @@ impl Driver {
         Ok(refusal)
     }
 
-    /// Carries an output out; gives the reason where it says that something was not acted on.
+    /// Executes an output. Returns the reason if the output is a refusal.
     fn carry_out(&mut self, output: Output) -> Option<Refusal> {
         match output {
             Output::Persist(_) | Output::Settled { .. } => {}
@@ -471,7 +471,7 @@ impl Driver {
     }
 }
 
-/// What came of an input.
+/// The result of handling an input.
 enum Driven {
     Done,
     Refused(Refusal),

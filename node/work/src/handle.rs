@@ -14,7 +14,7 @@ use crate::door::{self, Rejection};
 /// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkError {
-    /// There is no own task of this id, or none any more.
+    /// This node has no task with this id, or no longer has it.
     #[error("there is no task `{0}`")]
     NotFound(String),
     /// The task was not taken on.
@@ -61,14 +61,14 @@ impl Work {
     /// Gives a task to the swarm; returns once it is stored durably.
     ///
     /// # Errors
-    /// [`WorkError::Refused`] for a task that is too large, of a known id, or one too many;
+    /// [`WorkError::Refused`] if the task is too large, its id is taken, or there are too many tasks;
     /// [`WorkError::Store`], [`WorkError::Closed`].
     pub async fn ask(&self, spec: TaskSpec) -> Result<SwarmTask, WorkError> {
         self.call(|answer| Command::Ask(Box::new(spec), answer))
             .await
     }
 
-    /// Takes an own task back; one that is over stays as it ended.
+    /// Cancels a task that this node asked for. A finished task stays unchanged.
     ///
     /// # Errors
     /// [`WorkError::NotFound`], [`WorkError::Store`], [`WorkError::Closed`].
@@ -76,7 +76,7 @@ impl Work {
         self.call(|answer| Command::Cancel(id, answer)).await
     }
 
-    /// An own task.
+    /// A task that this node asked for.
     ///
     /// # Errors
     /// [`WorkError::NotFound`], [`WorkError::Closed`].
@@ -84,7 +84,8 @@ impl Work {
         self.call(|answer| Command::Task(id, answer)).await
     }
 
-    /// What happened to an own task in the life of this process, and what happens until it ends.
+    /// Streams the updates of one of this node's tasks: those since the process started, then new ones until
+    /// the task ends.
     ///
     /// # Errors
     /// [`WorkError::NotFound`], [`WorkError::Closed`].
@@ -100,7 +101,7 @@ impl Work {
         self.call(Command::Tasks).await
     }
 
-    /// Takes in what the peer `publisher` gossiped on the topic of work.
+    /// Handles a message that the peer `publisher` gossiped on the work topic.
     ///
     /// # Errors
     /// [`Rejection`]: it is not to be forwarded.
@@ -111,7 +112,7 @@ impl Work {
             .map_err(|_| Rejection::Busy)
     }
 
-    /// Takes in what the peer `sender` brought to this node alone.
+    /// Handles a message that the peer `sender` sent directly to this node.
     ///
     /// # Errors
     /// [`Rejection`].
@@ -123,14 +124,14 @@ impl Work {
             .map_err(|_| Rejection::Busy)
     }
 
-    /// A node was heard of: what waits for it is sent again. `reputation` decides between equal
-    /// offers; more is better.
+    /// Reports that a node was seen, so that messages pending for it are resent. `reputation` decides between
+    /// equal offers; higher is better.
     pub fn heard(&self, did: Did, reputation: u32) {
-        // A full queue is no harm: the node will be heard of again.
+        // A full queue is harmless: the node will be seen again.
         let _ = self.commands.try_send(Command::Peer { did, reputation });
     }
 
-    /// What this node can do for others has changed.
+    /// Signals that this node's capabilities have changed.
     pub fn refresh(&self) {
         let _ = self.commands.try_send(Command::Refresh);
     }

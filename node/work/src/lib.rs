@@ -1,9 +1,9 @@
 //! Work for the swarm and from it: the driver around the task machine of `pagi-task`.
 //!
-//! [`open`] gives a handle, [`Work`], and the [`Driver`], the one owner of the machine. The driver
-//! checks what arrives, hands it to the machine with the time, and carries the machine's answers
-//! out in their order: what is to persist is in the store before anything later is done. It sends
-//! through [`ports::Wire`] and runs other nodes' goals through [`ports::Bench`].
+//! [`open`] returns a handle, [`Work`], and the [`Driver`], the sole owner of the machine. The driver
+//! validates incoming messages, passes them to the machine with the time, and executes the machine's outputs
+//! in order: state is persisted before any later output is executed. It sends through [`ports::Wire`] and
+//! runs other nodes' goals through [`ports::Bench`].
 //!
 //! | file | holds |
 //! |---|---|

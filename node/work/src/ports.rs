@@ -5,7 +5,7 @@ use pagi_messages::Did;
 use pagi_task::{LocalCapabilities, Outcome, TaskKey};
 use tokio::sync::mpsc;
 
-/// The way to other nodes.
+/// The transport to other nodes.
 #[async_trait]
 pub trait Wire: Send + Sync {
     /// Publishes signed bytes to every node of the swarm.
@@ -14,28 +14,28 @@ pub trait Wire: Send + Sync {
     /// [`WireError`] where they were not handed over.
     async fn gossip(&self, data: Vec<u8>) -> Result<(), WireError>;
 
-    /// Brings signed bytes to the node `to` alone, so that no other node can read them.
+    /// Sends signed bytes to the node `to` only, so that no other node can read them.
     ///
     /// # Errors
-    /// [`WireError`] where it did not take them.
+    /// [`WireError`] if the node did not accept them.
     async fn send(&self, to: &Did, data: Vec<u8>) -> Result<(), WireError>;
 }
 
-/// Why a message did not go out. The machine says what matters again.
+/// Why a message was not sent. The machine resends important messages.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct WireError(pub String);
 
-/// Where the work of others is done.
+/// Runs other nodes' goals.
 #[async_trait]
 pub trait Bench: Send + Sync {
-    /// What this node does for others; `None` while it takes no work.
+    /// The capabilities that this node offers to others; `None` while it takes no work.
     async fn able(&self) -> Option<LocalCapabilities>;
 
-    /// How busy this node is, in percent, with `jobs` goals of others at work.
+    /// How busy this node is, in percent, while it runs `jobs` goals for other nodes.
     fn load(&self, jobs: usize) -> u8;
 
-    /// Works. Dropping the future ends the work where it stands.
+    /// Runs a job. Dropping the future cancels it.
     async fn run(&self, job: Job, progress: Progress) -> Outcome;
 }
 
@@ -46,13 +46,13 @@ pub struct Job {
     pub task: TaskKey,
     /// The twin that works.
     pub twin: Did,
-    /// The twin for which the asker asks; the asker's word.
+    /// The twin on whose behalf the asker asks, as claimed by the asker.
     pub asked_by: Did,
     /// The goal.
     pub goal: String,
 }
 
-/// Where a job says how far it is.
+/// A handle through which a job reports its progress.
 #[derive(Clone, Debug)]
 pub struct Progress {
     pub(crate) task: TaskKey,
@@ -60,7 +60,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Says how far the job is, in percent, and what it does. What nobody has time for is dropped.
+    /// Reports the job's progress in percent and its current activity. Dropped if the queue is full.
     pub fn say(&self, percent: u8, note: impl Into<String>) {
         let _ = self.reports.try_send(Report::Progress {
             task: self.task.clone(),

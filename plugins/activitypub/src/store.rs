@@ -7,7 +7,7 @@ use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 use serde::{Serialize, de::DeserializeOwned};
 
 const CACHE_BYTES: usize = 8 << 20;
-/// All tables share this one; a key begins with its table's name.
+/// The one table of the database. Each kind of record has its own key prefix.
 const RECORDS: TableDefinition<&str, &[u8]> = TableDefinition::new("records");
 
 /// The database cannot be read or written.

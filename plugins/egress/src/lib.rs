@@ -118,7 +118,7 @@ pub fn causes(error: &reqwest::Error) -> String {
     causes.join(": ")
 }
 
-/// Chooses the cryptography of the TLS library for this process, unless one was chosen.
+/// Installs `ring` as the crypto provider of rustls for this process, unless a provider is installed already.
 pub fn choose_cryptography() {
     let _ = rustls::crypto::ring::default_provider().install_default();
 }

@@ -35,7 +35,7 @@ pub enum PluginType {
     Http,
     /// A program, run in a sandbox for each call.
     Binary,
-    /// A shared library, loaded by a sandboxed process for each call.
+    /// A shared library. Each call starts a new sandboxed process that loads it.
     SharedLib,
 }
 

@@ -1,7 +1,7 @@
 //! The credentials of this node: reputation, membership of a swarm, and capability.
 //!
-//! Each names its issuer and its subject by did:key and is proven by the issuer's key alone. It ends
-//! with its time, or when its entry in the issuer's status list says so.
+//! Each names its issuer and its subject by did:key and is signed by the issuer's key alone. It is valid until it
+//! expires or is revoked in the issuer's status list.
 
 use pagi_messages::{Did, SigningIdentity};
 use serde_json::{Map, Value, json};
@@ -24,7 +24,7 @@ pub enum Claims {
     Reputation {
         /// A finite number; its scale is the issuer's.
         reputation_score: f64,
-        /// What the score rests on: a count, a list of CIDs, or whatever the issuer records.
+        /// What the score is based on: a count, a list of CIDs, or whatever the issuer records.
         contributions: Value,
     },
     /// `MembershipCredential`: the subject belongs to a swarm.
@@ -34,18 +34,18 @@ pub enum Claims {
         /// The subject's role in it.
         role: String,
     },
-    /// `CapabilityCredential`: the subject may do something. It is the issuer's word alone: whoever
-    /// guards the resource decides whose word counts.
+    /// `CapabilityCredential`: the subject may do something. This is only the issuer's claim: the party that
+    /// guards the resource decides which issuers to trust.
     Capability {
         /// What the subject may do.
         capability: String,
-        /// With what.
+        /// The resource it applies to.
         resource: String,
     },
 }
 
 impl Claims {
-    /// The credential type, as it stands beside `VerifiableCredential`.
+    /// The credential type, as listed next to `VerifiableCredential`.
     #[must_use]
     pub fn type_name(&self) -> &'static str {
         match self {
@@ -56,20 +56,20 @@ impl Claims {
     }
 }
 
-/// A credential whose proof, terms and times hold.
+/// A credential whose proof, terms and times are valid.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Verified {
-    /// Who says it, proven by the signature.
+    /// The issuer, proven by the signature.
     pub issuer: Did,
-    /// Of whom.
+    /// Whom the claims are about.
     pub subject: Did,
-    /// What is said.
+    /// The claims.
     pub claims: Claims,
     /// From when on, in whole seconds since 1970; `None` where the credential names no start.
     pub valid_from_s: Option<i64>,
     /// Until when, in whole seconds since 1970; `None` where the credential names no end.
     pub valid_until_s: Option<i64>,
-    /// Its place in the issuer's status list; `None` where it cannot be taken back.
+    /// Its entry in the issuer's status list; `None` if it cannot be revoked.
     pub status: Option<StatusEntry>,
 }
 
@@ -77,8 +77,8 @@ impl Verified {
     /// Checks the credential against its issuer's status list.
     ///
     /// # Errors
-    /// [`CredentialError::Revoked`] where it was taken back, [`CredentialError::ForeignList`] where the
-    /// list is not the one the credential names, or ends before its place.
+    /// [`CredentialError::Revoked`] if it was revoked, [`CredentialError::ForeignList`] if the list is not the
+    /// one the credential names, or is too short for its index.
     pub fn check_status(&self, list: &StatusList) -> Result<(), CredentialError> {
         let Some(entry) = &self.status else {
             return Ok(());
@@ -155,9 +155,9 @@ pub fn issue_capability(
     issue(issuer, subject, &claims, valid_from_s, valid_until_s, None)
 }
 
-/// Issues a credential with these claims, with a proof of `eddsa-rdfc-2022`; times as in
-/// [`issue_reputation`]. With a `status` it can be taken back by the issuer's status list. A score is
-/// rounded to the 16 digits that RDF has.
+/// Issues a credential with these claims, with a proof of `eddsa-rdfc-2022`; times as in [`issue_reputation`].
+/// With a `status` it can be revoked in the issuer's status list. A score is rounded to the 16 digits that RDF
+/// has.
 ///
 /// # Errors
 /// As [`issue_reputation`] and [`issue_membership`].
@@ -241,12 +241,12 @@ fn draft(
     Ok(credential)
 }
 
-/// Verifies a credential at `now_s` (seconds since 1970): its proof, that the issuer made it, that every
-/// term it uses has a meaning, and that its time is now.
+/// Verifies a credential at `now_s` (seconds since 1970): its proof, that the issuer made it, that every term it
+/// uses has a meaning, and that it is within its validity period.
 ///
 /// # Errors
-/// One distinct [`CredentialError`] for each reason; where several hold, a term without a meaning comes
-/// first under every suite, and then the proof, for nothing a broken proof covers can be relied upon.
+/// One distinct [`CredentialError`] for each reason. If several apply, an unmapped term is reported first under
+/// every suite, and then the proof, because nothing that a broken proof covers can be trusted.
 pub fn verify(credential: &Value, now_s: u64) -> Result<Verified, CredentialError> {
     if let Some(term) = unmapped(credential) {
         return Err(CredentialError::UnmappedTerm(cut(term)));
@@ -303,7 +303,7 @@ pub fn verify(credential: &Value, now_s: u64) -> Result<Verified, CredentialErro
     })
 }
 
-/// What is wrong with a credential whose proof does not hold, as precisely as can be said.
+/// The most precise error for a credential whose proof is invalid.
 pub(crate) fn reason(credential: &Value, error: ProofError) -> CredentialError {
     match error {
         ProofError::UnknownContext => CredentialError::UnknownContext,
@@ -316,7 +316,7 @@ pub(crate) fn reason(credential: &Value, error: ProofError) -> CredentialError {
     }
 }
 
-/// The one type beside `VerifiableCredential`.
+/// The one type other than `VerifiableCredential`.
 fn read_type(value: Option<&Value>) -> Result<&str, CredentialError> {
     let types: Option<Vec<&str>> = value
         .and_then(Value::as_array)
@@ -333,11 +333,11 @@ fn read_type(value: Option<&Value>) -> Result<&str, CredentialError> {
     }
 }
 
-/// The terms that a credential type has for its subject, beside `id`.
+/// The terms that a credential type has for its subject, other than `id`.
 fn terms_of(type_name: &str) -> Option<[&'static str; 2]> {
     match type_name {
         REPUTATION => Some(["reputationScore", "contributions"]),
-        // Issued by earlier versions, and still believed.
+        // Issued by earlier versions, and still accepted.
         "ReputationCredential" => Some(["reputation_score", "contributions"]),
         "MembershipCredential" => Some(["swarm", "role"]),
         "CapabilityCredential" => Some(["capability", "resource"]),
@@ -345,8 +345,8 @@ fn terms_of(type_name: &str) -> Option<[&'static str; 2]> {
     }
 }
 
-/// A term that means nothing in a credential under the contexts known here. It needs no look at the
-/// proof, and so is the reason also where a signature covers such terms like any other.
+/// Finds a term that the known contexts do not map. The check ignores the proof, so it also applies to suites
+/// whose signature covers unmapped terms.
 fn unmapped(credential: &Value) -> Option<&str> {
     let members = credential.as_object()?;
     if !is_own_context(members.get("@context")) {

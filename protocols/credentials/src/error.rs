@@ -2,7 +2,7 @@
 
 use pagi_messages::{Did, DidError};
 
-/// Why the proof of a document does not hold, or could not be made.
+/// Why the proof of a document is invalid, or could not be made.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProofError {
@@ -23,7 +23,7 @@ pub enum ProofError {
         /// The reason, for a person.
         reason: &'static str,
     },
-    /// The proof is of a type and cryptosuite that is not spoken here.
+    /// The proof's type and cryptosuite are not supported.
     #[error(
         "the proof is of type `{proof_type}` and cryptosuite `{cryptosuite}`, which is none of eddsa-jcs-2022, eddsa-rdfc-2022 and Ed25519Signature2020"
     )]
@@ -36,7 +36,7 @@ pub enum ProofError {
     /// The proof serves another purpose than the one asked for.
     #[error("the proof's purpose is `{0}`, not assertionMethod")]
     WrongPurpose(String),
-    /// The proof has a member this suite does not know, so its meaning would be passed over.
+    /// The proof has a member this suite does not know, so its meaning would be ignored.
     #[error("the proof has a member `{0}` that is not understood")]
     UnknownMember(String),
     /// The verification method does not name the signing key of a did:key.
@@ -53,7 +53,7 @@ pub enum ProofError {
         /// Who is said to have signed.
         signer: Did,
     },
-    /// The proof's own end has passed.
+    /// The proof itself has expired.
     #[error("the proof expired at {expires}, it is now {now}")]
     Expired {
         /// Seconds since 1970.
@@ -61,7 +61,7 @@ pub enum ProofError {
         /// Seconds since 1970.
         now: u64,
     },
-    /// The contexts are not known here, so what the document means is not either.
+    /// The contexts are unknown, so the document's meaning is unknown too.
     #[error("the document's @context is not one this node knows, so its meaning is not known")]
     UnknownContext,
     /// A term or value that has no meaning under the contexts, and that no signature would cover.
@@ -77,11 +77,11 @@ pub enum ProofError {
     NotCanonical(String),
 }
 
-/// Why a credential was not issued or is not believed. Each reason is told apart.
+/// Why a credential was not issued or is not accepted. Each reason has its own variant.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CredentialError {
-    /// The proof does not hold.
+    /// The proof is invalid.
     #[error(transparent)]
     Proof(#[from] ProofError),
     /// A member is missing or has the wrong form.
@@ -117,7 +117,7 @@ pub enum CredentialError {
         /// The reason, for a person.
         error: DidError,
     },
-    /// The credential's time is still to come.
+    /// The credential is not valid yet.
     #[error("the credential is valid only from {valid_from}, it is now {now}")]
     NotYetValid {
         /// Seconds since 1970.
@@ -125,13 +125,13 @@ pub enum CredentialError {
         /// Seconds since 1970.
         now: u64,
     },
-    /// The issuer took it back.
+    /// The issuer revoked it.
     #[error("the credential was revoked by its issuer")]
     Revoked,
     /// The status list is not the one the credential names.
     #[error("the status list is not the one the credential names")]
     ForeignList,
-    /// The credential's time is up.
+    /// The credential has expired.
     #[error("the credential was valid until {valid_until}, it is now {now}")]
     Expired {
         /// Seconds since 1970.

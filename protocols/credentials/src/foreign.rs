@@ -1,11 +1,11 @@
-//! Credentials of others: Verifiable Credentials 1.1 and 2.0 under any contexts that the caller has.
+//! Foreign credentials: Verifiable Credentials 1.1 and 2.0 under any contexts that the caller has.
 //!
-//! What is checked is that the issuer signed all of the content and that its time is now. What the content
-//! means is not known here, so the result is a [`Foreign`] and never a [`crate::Verified`], which alone counts
-//! for reputation.
+//! This module checks that the issuer signed all of the content and that the credential is within its validity
+//! period. It does not know what the content means, so the result is a [`Foreign`] and never a
+//! [`crate::Verified`], which alone counts for reputation.
 //!
 //! It takes two steps: [`read`] does all that needs no key, so the caller looks an issuer up only for a
-//! credential that may hold; [`Unproven::verify`] checks the signature and the dates.
+//! credential that may be valid; [`Unproven::verify`] checks the signature and the dates.
 
 mod canonical;
 mod contexts;
@@ -35,8 +35,8 @@ const VOCABULARY: &str = "https://www.w3.org/2018/credentials#";
 /// The vocabulary of this node's own credentials.
 const OWN_VOCABULARY: &str = "urn:pagi:credentials#";
 
-/// What a credential of another says of itself. All of it is read from the signed statements, since the
-/// JSON can spell one statement in many ways.
+/// The content of a foreign credential. All of it is read from the signed statements, since the JSON can spell
+/// one statement in many ways.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Foreign {
     /// The issuer's DID.
@@ -54,7 +54,7 @@ pub struct Foreign {
     pub renamable: bool,
 }
 
-/// A credential that is in order but for its signature and its dates, which are not checked yet.
+/// A well-formed credential whose signature and dates are not checked yet.
 #[derive(Clone, Debug)]
 pub struct Unproven {
     says: Foreign,
@@ -71,8 +71,8 @@ pub fn is_foreign(credential: &Value) -> bool {
     context.is_some() && !is_own_context(context)
 }
 
-/// Reads a credential. `given` has the context document of a URL, where the user gave one; it is not asked
-/// for those that are built in.
+/// Reads a credential. `given` returns the context document that the user supplied for a URL. It is not called
+/// for built-in contexts.
 ///
 /// # Errors
 /// [`ForeignError`].
@@ -151,7 +151,7 @@ impl Unproven {
     /// DID document lists as [`Self::method`] under `assertionMethod`.
     ///
     /// # Errors
-    /// [`ForeignError::Credential`] for a wrong signature, and for a time that is over or still to come.
+    /// [`ForeignError::Credential`] for a wrong signature, or if the credential is expired or not yet valid.
     pub fn verify(self, key: &Did, now_s: u64) -> Result<Foreign, ForeignError> {
         self.proof.check(&self.hash, key, now_s)?;
         if let Some(start) = self.starts.iter().find(|time| !time.is_reached(now_s)) {
@@ -172,7 +172,7 @@ struct Node<'a>(Vec<&'a Quad>);
 impl<'a> Node<'a> {
     fn root(root: &NamedOrBlankNode, quads: &'a [Quad]) -> Result<Self, CredentialError> {
         let own = |iri: &str| iri.starts_with(OWN_VOCABULARY);
-        // One of ours in another spelling must not get around the stricter rules for ours.
+        // One of our own credentials, written differently, must not bypass the stricter rules for them.
         if quads.iter().any(|quad| own(quad.predicate.as_str())) {
             return Err(CredentialError::UnknownContext);
         }

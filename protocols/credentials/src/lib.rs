@@ -1,14 +1,13 @@
 //! Verifiable credentials: signed statements of one DID about another, that anybody can check offline.
 //!
-//! Sources: W3C Verifiable Credentials Data Model 2.0, Data Integrity 1.0, and Data Integrity EdDSA
-//! Cryptosuites 1.0. Issued is `eddsa-rdfc-2022`; that, `eddsa-jcs-2022` and the older
-//! `Ed25519Signature2020` are verified. Nothing here has a clock or a network, and no result depends on
-//! a random number.
+//! Sources: W3C Verifiable Credentials Data Model 2.0, Data Integrity 1.0, and Data Integrity EdDSA Cryptosuites
+//! 1.0. This crate issues `eddsa-rdfc-2022`. It verifies that suite, `eddsa-jcs-2022` and the older
+//! `Ed25519Signature2020`. Nothing here has a clock or a network, and no result depends on a random number.
 //!
 //! - [`proof`]: the cryptosuites;
-//! - [`credential`]: the credentials this node issues and believes;
+//! - [`credential`]: the credentials this node issues and trusts;
 //! - [`foreign`]: credentials of others, under contexts that are not ours;
-//! - [`status`]: lists of what was taken back;
+//! - [`status`]: revocation lists;
 //! - [`context`]: the terms they use, carried inside each credential, so that a verifier fetches nothing.
 //!
 //! A proof over the canonical JSON covers the whole document, one over its RDF only what JSON-LD gives a

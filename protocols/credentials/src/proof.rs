@@ -1,9 +1,8 @@
 //! Data Integrity proofs with Ed25519 (Data Integrity EdDSA Cryptosuites 1.0): a signature over the
 //! SHA-256 of the canonical proof configuration followed by the SHA-256 of the canonical document.
 //!
-//! Canonical is the JSON Canonicalization Scheme (RFC 8785) for `eddsa-jcs-2022` (section 3.3), and the
-//! canonical RDF of the document for `eddsa-rdfc-2022` (section 3.2) and the older
-//! `Ed25519Signature2020`.
+//! The canonical form is the JSON Canonicalization Scheme (RFC 8785) for `eddsa-jcs-2022` (section 3.3), and the
+//! canonical RDF of the document for `eddsa-rdfc-2022` (section 3.2) and the older `Ed25519Signature2020`.
 
 use pagi_messages::{Did, DidError, SigningIdentity};
 use serde_json::{Map, Value};
@@ -14,9 +13,10 @@ use crate::{error::ProofError, rdf};
 
 const TYPE: &str = "DataIntegrityProof";
 const PURPOSE: &str = "assertionMethod";
-/// Largest whole number that canonical JSON tells from its neighbours (RFC 7493 section 2.2).
+/// Largest integer that canonical JSON distinguishes from its neighbours (RFC 7493 section 2.2).
 const MAX_EXACT: u64 = (1 << 53) - 1;
-/// Members a proof may have; another, such as `previousProof` or `domain`, asks for a check not made here.
+/// Members a proof may have. Any other, such as `previousProof` or `domain`, needs a check that is not
+/// implemented.
 const MEMBERS: [&str; 9] = [
     "id",
     "type",
@@ -32,7 +32,7 @@ const MEMBERS: [&str; 9] = [
 /// How a document is brought into the form that is signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Suite {
-    /// `eddsa-jcs-2022`: the canonical JSON, whatever it means.
+    /// `eddsa-jcs-2022`: the canonical JSON, without JSON-LD processing.
     Jcs,
     /// `eddsa-rdfc-2022`: the canonical RDF of a document whose every term has a meaning here.
     Rdfc,
@@ -145,8 +145,8 @@ pub fn add_proof(
     Ok(Value::Object(secured))
 }
 
-/// Verifies the proof of a document at `now_s` (sections 3.2.2 and 3.3.2) and returns whose key made it. Whether
-/// that somebody may speak on the matter is for the caller to decide.
+/// Verifies the proof of a document at `now_s` (sections 3.2.2 and 3.3.2) and returns the signer. The caller
+/// decides whether the signer is authorised.
 ///
 /// # Errors
 /// Every variant of [`ProofError`] but [`ProofError::Present`].
@@ -228,7 +228,7 @@ impl Proof {
         ))
     }
 
-    /// Checks that `signer` signed `hash`, and that the proof still holds at `now_s`.
+    /// Checks that `signer` signed `hash`, and that the proof has not expired at `now_s`.
     pub(crate) fn check(
         &self,
         hash: &[u8; 64],
@@ -245,7 +245,7 @@ impl Proof {
                     signer: signer.clone(),
                 },
             })?;
-        // Only a time that is signed can be held against the proof.
+        // Check the expiry after the signature: only a signed time can be trusted.
         if let Some(expires) = self.expires
             && expires.is_past(now_s)
         {
@@ -258,8 +258,8 @@ impl Proof {
     }
 }
 
-/// The canonical form of a JSON value (RFC 8785). It has a canonical form itself, but for doubles between 2^53
-/// and 10^21: they are written as whole numbers.
+/// The canonical form of a JSON value (RFC 8785). The result can be canonicalised again, unless it has doubles
+/// between 2^53 and 10^21: they are written as integers.
 ///
 /// # Errors
 /// [`ProofError::InexactNumber`] for a whole number beyond ±(2^53 − 1): it would share its canonical form

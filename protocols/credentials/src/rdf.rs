@@ -1,12 +1,12 @@
 //! The RDF that a credential means, in its one canonical form, for the cryptosuites that sign that
 //! instead of the text: `eddsa-rdfc-2022` and `Ed25519Signature2020`.
 //!
-//! JSON-LD in general needs contexts from anywhere and a full processor. The documents here have the
-//! few contexts this node knows, so each of their terms has a fixed meaning, which stands in the tables
-//! below. A term that is not there would be dropped and so be covered by no signature: it is an error
-//! instead, as is every value that means the same as another one. What remains is one way to write
-//! each meaning, and canonical N-Quads of it (RDF Dataset Canonicalization 1.0). A full processor allows
-//! many spellings, so it reads only credentials that count for nothing here: see [`crate::foreign`].
+//! General JSON-LD needs arbitrary contexts and a full processor. The documents here use only the few contexts
+//! this node knows, so each term has a fixed meaning, listed in the tables below. An unlisted term would be
+//! dropped and so not be covered by the signature. It is an error instead, as is every value that means the same
+//! as another one. That leaves one way to write each meaning, which is converted to canonical N-Quads (RDF
+//! Dataset Canonicalization 1.0). A full processor allows many spellings, so it is used only for credentials that
+//! do not count for reputation: see [`crate::foreign`].
 
 use serde_json::{Map, Number, Value};
 use sha2::{Digest, Sha256};
@@ -25,20 +25,20 @@ const XSD_DOUBLE: &str = "http://www.w3.org/2001/XMLSchema#double";
 const XSD_INTEGER: &str = "http://www.w3.org/2001/XMLSchema#integer";
 const MULTIBASE: &str = "https://w3id.org/security#multibase";
 const CRYPTOSUITE: &str = "https://w3id.org/security#cryptosuiteString";
-/// From here on a number is a double even where it is whole (JSON-LD 1.1 API, section 8.6).
+/// Numbers of this magnitude or more are doubles even if they are whole (JSON-LD 1.1 API, section 8.6).
 const WHOLE_BELOW: f64 = 1e21;
 /// Fractions below this are read in two ways by processors in use, so none is signed.
 const SMALLEST: f64 = 1e-6;
 
 /// What the values of a term are.
 enum Kind {
-    /// The name of a thing.
+    /// An IRI.
     Iri,
     /// A text.
     Text,
     /// A text of the given data type.
     Typed(&'static str),
-    /// A text, a number or a truth value.
+    /// A string, a number or a boolean.
     Native,
     /// Any JSON, as a whole.
     Json,
@@ -248,8 +248,8 @@ enum Object {
     Literal(String, &'static str),
 }
 
-/// The canonical N-Quads of a document without its proof. Only for a proof of the suite
-/// `Ed25519Signature2020` (`suite_2020`), and then surely, the suite's context is among the document's.
+/// The canonical N-Quads of a document without its proof. The document must have the context of the suite
+/// `Ed25519Signature2020` if and only if the proof uses that suite (`suite_2020`).
 ///
 /// # Errors
 /// [`ProofError::UnknownContext`], [`ProofError::UnmappedTerm`], [`ProofError::InexactNumber`],
@@ -391,8 +391,8 @@ impl Quads {
         });
     }
 
-    /// RDF Dataset Canonicalization 1.0, section 4.4, for the case that blank nodes can be told apart by
-    /// what is said of each alone.
+    /// RDF Dataset Canonicalization 1.0, section 4.4, for the case that all blank nodes have different
+    /// first-degree hashes.
     fn canonical(&self) -> Result<String, ProofError> {
         let mut hashes: Vec<(String, usize)> = (0..self.blanks)
             .map(|blank| (self.first_degree(blank), blank))

@@ -1,7 +1,7 @@
-//! Lists of what was taken back: W3C Bitstring Status List 1.0, for the purpose `revocation`.
+//! Revocation lists: W3C Bitstring Status List 1.0, for the purpose `revocation`.
 //!
-//! A list is itself a credential of the issuer: a bit for each credential, compressed with GZIP and in
-//! base64url. It has at least 131,072 places, so that a look at it does not tell which one is meant.
+//! A list is itself a credential of the issuer: a bit for each credential, compressed with GZIP and in base64url.
+//! It has at least 131,072 entries, so that fetching it does not reveal which credential is checked.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use miniz_oxide::{deflate::compress_to_vec, inflate::decompress_to_vec_with_limit};
@@ -15,9 +15,9 @@ use crate::{
     proof::{Suite, Timestamp, add_proof, verify_proof},
 };
 
-/// Places of a new list.
+/// Number of entries in a new list.
 pub const PLACES: u64 = 131_072;
-/// Bytes of the largest list that is read, when it is not compressed.
+/// Maximum uncompressed size of a list that is read, in bytes.
 const MAX_BYTES: usize = 1024 * 1024;
 const ENTRY: &str = "BitstringStatusListEntry";
 const LIST: &str = "BitstringStatusList";
@@ -82,20 +82,20 @@ impl StatusEntry {
     }
 }
 
-/// Which credentials an issuer has taken back.
+/// Which credentials an issuer has revoked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StatusList {
     /// Whose list.
     pub issuer: Did,
     /// Its id.
     pub id: String,
-    /// Since when it holds, seconds since 1970.
+    /// Start of its validity, in seconds since 1970.
     pub since_s: i64,
     bits: Vec<u8>,
 }
 
 impl StatusList {
-    /// An issuer's list with nothing taken back.
+    /// An issuer's list with nothing revoked.
     #[must_use]
     pub fn new(issuer: &Did) -> Self {
         Self {
@@ -106,14 +106,14 @@ impl StatusList {
         }
     }
 
-    /// Whether the credential at `index` was taken back; `None` beyond the list.
+    /// Whether the credential at `index` is revoked; `None` beyond the list.
     #[must_use]
     pub fn get(&self, index: u64) -> Option<bool> {
         let byte = self.bits.get(usize::try_from(index / 8).ok()?)?;
         Some(byte >> (7 - index % 8) & 1 == 1)
     }
 
-    /// Takes the credential at `index` back; whether there is such a place.
+    /// Revokes the credential at `index`. Returns `false` if the index is beyond the list.
     pub fn revoke(&mut self, index: u64) -> bool {
         let byte = usize::try_from(index / 8)
             .ok()
@@ -121,7 +121,7 @@ impl StatusList {
         byte.map(|byte| *byte |= 1 << (7 - index % 8)).is_some()
     }
 
-    /// The places of what was taken back.
+    /// The indices of the revoked credentials.
     pub fn revoked(&self) -> impl Iterator<Item = u64> {
         let places = (0..).zip(&self.bits);
         places.flat_map(|(at, byte)| {
@@ -131,8 +131,8 @@ impl StatusList {
         })
     }
 
-    /// Whether everything that `other`, of the same issuer, takes back is taken back here too. What was
-    /// revoked stays revoked, so a list that does not cover another cannot take its place, however new.
+    /// Whether this list has all revocations of `other`, a list of the same issuer. Revocations are permanent, so
+    /// a list that does not cover another cannot replace it, however new it is.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         let own = self.bits.iter().copied().chain(std::iter::repeat(0));
@@ -143,7 +143,7 @@ impl StatusList {
             .all(|(theirs, own)| theirs & !own == 0)
     }
 
-    /// Takes back whatever `other`, of the same issuer, takes back.
+    /// Adds the revocations of `other`, a list of the same issuer.
     pub fn join(&mut self, other: &Self) {
         if self.bits.len() < other.bits.len() {
             self.bits.resize(other.bits.len(), 0);
@@ -153,13 +153,13 @@ impl StatusList {
         }
     }
 
-    /// The places as a list's credential has them: packed, a list is often a thousand times as short.
+    /// The bits as the list's credential encodes them. Compression often makes them a thousand times shorter.
     #[must_use]
     pub fn encoded(&self) -> String {
         format!("u{}", URL_SAFE_NO_PAD.encode(gzip(&self.bits)))
     }
 
-    /// The list of `issuer` whose places were [`StatusList::encoded`].
+    /// Decodes a list of `issuer` from the output of [`StatusList::encoded`].
     ///
     /// # Errors
     /// [`CredentialError::Malformed`].

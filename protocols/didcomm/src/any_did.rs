@@ -1,4 +1,4 @@
-//! The DID of anybody who writes or is written to, of whatever method.
+//! The DID of a sender or recipient, of any DID method.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::resolve::ResolveError;
 
-/// Longest DID in a message, bytes. A stranger chooses it, and it is stored with each of its messages.
+/// Maximum length of a DID in a message, in bytes. It is untrusted input and is stored with every message.
 const MAX_BYTES: usize = 2048;
 
 /// A DID of any method, well formed by DID Core 1.0, section 3.1. Only a `did:key` is sure to have a document.
@@ -22,7 +22,7 @@ impl AnyDid {
         &self.0
     }
 
-    /// The same DID as that of a node or a twin, where it is a `did:key`.
+    /// This DID as the type used for nodes and twins, if it is a `did:key`.
     #[must_use]
     pub fn key(&self) -> Option<Did> {
         self.0.parse().ok()

@@ -1,5 +1,5 @@
-//! Packing and unpacking: the layers of an envelope, and the rules on who may be believed
-//! (DIDComm v2.1, sections "Message Formats", "Message Encryption" and "Message Headers").
+//! Packing and unpacking: the layers of an envelope, and the rules for authenticating the sender (DIDComm
+//! v2.1, sections "Message Formats", "Message Encryption" and "Message Headers").
 
 use pagi_messages::{Did, SigningIdentity};
 use serde_json::{Map, Value};
@@ -11,11 +11,11 @@ use crate::{
 /// How a message is protected on its way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Packing {
-    /// Encrypted; the recipient alone can be sure who sent it, but the key id of the sender stands on
-    /// the outside for everybody who carries the message.
+    /// Encrypted; only the recipient can be sure who sent it, but the sender's key id is visible to every
+    /// intermediary.
     Authcrypt,
-    /// As [`Packing::Authcrypt`], within an anonymous layer: whoever carries it learns the recipient and
-    /// nothing else. The usual choice.
+    /// Like [`Packing::Authcrypt`], inside an anonymous layer: intermediaries learn only the recipient. The
+    /// usual choice.
     HiddenAuthcrypt,
     /// Encrypted; nobody can tell who sent it. The message may not name a sender.
     Anoncrypt,
@@ -25,7 +25,7 @@ pub enum Packing {
     SignedThenEncrypted,
 }
 
-/// What [`unpack`] lets pass.
+/// The limits that [`unpack`] enforces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Longest packed message in bytes.
@@ -61,8 +61,8 @@ pub struct Unpacked {
     pub signed_by: Option<AnyDid>,
     /// Whether the message was encrypted on its way.
     pub encrypted: bool,
-    /// Until when this very message would be accepted again, in seconds since 1970: how long an
-    /// inbox must remember it, so as not to take it in twice. `None` where the message bears no time at all.
+    /// Until when this same message would be accepted again, in seconds since 1970. An inbox must remember it
+    /// that long to reject replays. `None` if the message has no timestamps.
     pub valid_until_s: Option<u64>,
 }
 
@@ -78,9 +78,9 @@ impl Unpacked {
 
 /// Packs `message` for `recipient`.
 ///
-/// Wherever the packing proves a sender, `message.from` must be that sender. A `to` that is there must
-/// hold the recipient; a signed message must have one, lest somebody pass it on as if it had been meant
-/// for another. A message for several recipients is packed once for each.
+/// If the packing proves a sender, `message.from` must be that sender. A non-empty `to` must contain the
+/// recipient. A signed message must have a `to`, so that nobody can forward it as if it were meant for
+/// someone else. A message for several recipients is packed once for each.
 ///
 /// # Errors
 /// [`DidcommError::SenderRequired`], [`DidcommError::MissingFrom`], [`DidcommError::FromMismatch`],
@@ -138,9 +138,9 @@ pub fn pack_for(
 
 /// Opens a packed message as `recipient` at `now_s` (seconds since 1970).
 ///
-/// Accepts the four packings of [`Packing`], a signed message within authcrypt, and any of these within
-/// an anonymous outer layer that hides the sender from mediators. The same envelope
-/// passes again and again until its time is up.
+/// Accepts the four packings of [`Packing`], a signed message within authcrypt, and any of these within an
+/// anonymous outer layer that hides the sender from mediators. Replays are not detected: the same envelope is
+/// accepted until it expires.
 ///
 /// # Errors
 /// Every variant of [`DidcommError`] but the two about sending; see there.
@@ -212,7 +212,7 @@ pub fn unpack_with(
     if !encrypted && signed.is_none() {
         return Err(DidcommError::Unprotected);
     }
-    // Where both are there, each must be the one `from` names.
+    // If the message is both authenticated and signed, both identities must match `from`.
     for proven in authenticated.iter().chain(&signed) {
         check_from(&message, Some(proven))?;
     }
@@ -233,7 +233,7 @@ pub fn unpack_with(
 /// The media type of a packed message: what an HTTP transport sends as `Content-Type`.
 ///
 /// # Errors
-/// [`DidcommError::Malformed`] for what is no JSON object.
+/// [`DidcommError::Malformed`] if `packed` is not a JSON object.
 pub fn media_type(packed: &str) -> Result<&'static str, DidcommError> {
     Ok(match kind(packed)? {
         Kind::Encrypted => ENCRYPTED,
@@ -288,8 +288,8 @@ fn check_to(message: &Message, recipient: &AnyDid, required: bool) -> Result<(),
 }
 
 fn check_times(message: &Message, now: u64, limits: &Limits) -> Result<Option<u64>, DidcommError> {
-    // The second named is already too late, so that an inbox may forget a message as soon as
-    // its `valid_until_s` is reached.
+    // A message is already expired at its expiry second, so that an inbox may forget it as soon as its
+    // `valid_until_s` is reached.
     if let Some(expires_time) = message.expires_time
         && expires_time <= now
     {

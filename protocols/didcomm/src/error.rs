@@ -26,7 +26,7 @@ pub enum DidcommError {
         /// The reason, for a person.
         reason: String,
     },
-    /// The message is well formed but uses an algorithm, header or version that is not spoken here.
+    /// The message is well formed but uses an unsupported algorithm, header or version.
     #[error("unsupported {header}: `{value}`")]
     Unsupported {
         /// The header.
@@ -105,7 +105,7 @@ pub enum DidcommError {
         /// Seconds since 1970.
         now: u64,
     },
-    /// The message has no `created_time` and wants to stay valid longer than it may be remembered.
+    /// The message has no `created_time` and expires later than the inbox would remember it.
     #[error("the message has no created_time and expires only at {expires_time}")]
     LivesTooLong {
         /// Seconds since 1970.
@@ -114,7 +114,7 @@ pub enum DidcommError {
     /// A DID does not hold a usable key.
     #[error(transparent)]
     Did(#[from] DidError),
-    /// The document of a DID is not at hand, or does not have the key.
+    /// The DID's document is not available, or does not have the key.
     #[error("the DID cannot be used: {0}")]
     Resolve(#[from] ResolveError),
     /// The protected header of an encrypted message lacks a member that DIDComm v2 requires.
@@ -167,7 +167,8 @@ impl DidcommError {
         }
     }
 
-    /// The answer to the sender. It names nothing from inside the envelope: anybody may have posted it.
+    /// The problem to report to the sender. It reveals nothing from inside the envelope, since anybody may
+    /// have posted it.
     #[must_use]
     pub fn problem(&self) -> Problem {
         let hint = match self {
@@ -195,12 +196,12 @@ impl DidcommError {
     }
 }
 
-/// Why a message was not accepted, fit to be told to a stranger.
+/// Why a message was not accepted, in a form that is safe to send to an untrusted party.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// The DIDComm problem code.
     pub code: &'static str,
-    /// What the sender can change, where that gives nothing away.
+    /// What the sender can change, if that reveals nothing sensitive.
     pub hint: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The protected header of an envelope: what both layers refuse in it alike.
+//! The protected header of an envelope, with the checks that the signed and encrypted layers share.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::{Map, Value};
@@ -41,7 +41,7 @@ impl Header {
         }
     }
 
-    /// A member that must be a text where it is there.
+    /// An optional member that must be a string if present.
     pub(crate) fn text(&self, name: &'static str) -> Result<Option<&str>, DidcommError> {
         match self.members.get(name) {
             None => Ok(None),

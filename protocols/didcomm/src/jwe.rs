@@ -26,11 +26,11 @@ use crate::{
     party::{AgreementKey, Party},
 };
 
-/// Most recipients of one envelope; all are keys of one DID.
+/// Maximum number of recipients of one envelope; all are keys of one DID.
 const MAX_RECIPIENTS: usize = 32;
 
-/// The envelope, for the checks that come before any key is used. A member outside of it, such as `aad`,
-/// would change what is authenticated, so none is passed over.
+/// The envelope, parsed for the checks that come before any key is used. Unknown members are rejected,
+/// because one such as `aad` would change what is authenticated.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Envelope {
@@ -161,7 +161,8 @@ pub(crate) fn open(
     }))
 }
 
-/// A member that the protected header must have and lacks. That helps a sender more than what follows from it.
+/// A required member that is missing from the protected header. Naming it helps the sender more than the
+/// resulting error would.
 fn lacking(packed: &str) -> Option<&'static str> {
     let envelope: Value = serde_json::from_str(packed).ok()?;
     let header = URL_SAFE_NO_PAD
@@ -181,8 +182,8 @@ fn check_headers(
     envelope: &Envelope,
 ) -> Result<(Option<String>, Option<OtherContent>), DidcommError> {
     let part = "protected header";
-    // RFC 7515 section 4.1.11: what is critical and not understood must not be passed over; `zip` would
-    // change the content.
+    // RFC 7515 section 4.1.11: critical headers that are not understood must be rejected. `zip` would change
+    // the content.
     let header = Header::open(part, &envelope.protected, ["crit", "zip"], ENCRYPTED)?;
     let enc = header.text("enc")?.unwrap_or_default();
     let other = content::Encryption::named(enc);
@@ -221,7 +222,7 @@ fn check_headers(
             let other = other.map(|encryption| (header.members.clone(), encryption));
             Ok((None, other))
         }
-        // ECDH-1PU wants an encryption that commits to its key, which these do not.
+        // ECDH-1PU requires key-committing encryption, which A256GCM and XC20P are not.
         ALG_AUTHCRYPT if other.is_some() => Err(DidcommError::unsupported("enc", enc)),
         ALG_AUTHCRYPT => {
             let skid = header

@@ -46,8 +46,8 @@ pub(crate) struct Opened {
     pub(crate) signer: AnyDid,
 }
 
-/// Signs `payload` as `signer`. The key id stands in the protected header, and once more in the
-/// unprotected one, where other agents look for it.
+/// Signs `payload` as `signer`. The key id is in the protected header, and also in the unprotected one, where
+/// other agents look for it.
 pub(crate) fn seal(payload: &[u8], signer: &SigningIdentity) -> Result<String, DidcommError> {
     let kid = signer.did().signing_key_id();
     let header = serde_json::json!({ "typ": SIGNED, "alg": "EdDSA", "kid": kid });
@@ -67,7 +67,7 @@ pub(crate) fn seal(payload: &[u8], signer: &SigningIdentity) -> Result<String, D
     serde_json::to_string(&envelope).map_err(|error| DidcommError::Sealing(error.to_string()))
 }
 
-/// The key that a key id names, where its DID signs messages with it. `fetched` is as in [`Party::of`].
+/// Resolves a key id to its key, if its DID lists the key for authentication. `fetched` is as in [`Party::of`].
 pub(crate) fn signer_of(kid: &str, fetched: &[Party]) -> Result<Did, DidcommError> {
     let party = Party::of(&AnyDid::of_key(kid)?, fetched)?;
     Ok(party.signing_key(kid, Purpose::Authentication)?)

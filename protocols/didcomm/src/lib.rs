@@ -1,23 +1,21 @@
-//! DIDComm v2, as pure data: what goes into an envelope, and what may come
-//! out of one. That none comes in twice is the inbox's part: [`Unpacked::valid_until_s`] says for how long
-//! it has to remember a message.
+//! DIDComm v2 as pure data: packing and unpacking envelopes. Replay protection is the inbox's job:
+//! [`Unpacked::valid_until_s`] says how long it has to remember a message.
 //!
 //! Nothing here opens a socket or reads a clock; the time of an [`unpack`] comes in as an argument.
 //! Ephemeral keys and nonces are the one exception to purity: the cipher suite draws them from the
 //! operating system itself, so that no caller can hand in a repeated one.
 //!
 //! - [`message`]: the plaintext message and its attachments;
-//! - [`envelope`]: [`pack`] and [`unpack`], with the rules on who may be believed;
-//! - [`receipt`]: the recipient's signed word on what became of a message;
-//! - [`mod@resolve`]: documents of DIDs that hold theirs;
+//! - [`envelope`]: [`pack`] and [`unpack`], with the rules for authenticating the sender;
+//! - [`receipt`]: the recipient's signed statement of what became of a message;
+//! - [`mod@resolve`]: resolution of DIDs that encode their own document;
 //! - [`party`] and [`route`]: the keys and the endpoint in a document;
 //! - [`protocols`]: trust ping, discover features, basic message, problem report, and research
 //!   coordination.
 //!
-//! Source: DIDComm Messaging v2.1 (Decentralized Identity Foundation). Only X25519 and Ed25519 keys
-//! are spoken, and our own side is always a `did:key`.
-//! What is sent is encrypted with A256CBC-HS512, which every DIDComm agent must
-//! know; anonymous envelopes with A256GCM or XC20P are understood as well.
+//! Source: DIDComm Messaging v2.1 (Decentralized Identity Foundation). Only X25519 and Ed25519 keys are
+//! supported, and our own side is always a `did:key`. Outgoing messages are encrypted with A256CBC-HS512,
+//! which every DIDComm agent must support; incoming anonymous envelopes may also use A256GCM or XC20P.
 
 mod any_did;
 pub mod envelope;

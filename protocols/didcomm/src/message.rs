@@ -9,7 +9,7 @@ use crate::{AnyDid, PLAIN, error::DidcommError, same_media_type};
 const MAX_ID: usize = 256;
 /// Longest message type, in bytes.
 const MAX_TYPE: usize = 512;
-/// Most recipients in `to`, and most attachments.
+/// Maximum number of recipients in `to`, and of attachments.
 const MAX_ITEMS: usize = 256;
 
 /// A plaintext message. Headers this crate does not know are kept in [`Message::extra`] and survive a
@@ -32,7 +32,7 @@ pub struct Message {
     pub created_time: Option<u64>,
     /// Seconds since 1970 after which the sender considers the message void.
     pub expires_time: Option<u64>,
-    /// What the message type says; always an object.
+    /// The content, as defined by the message type; always an object.
     pub body: Map<String, Value>,
     /// Attached documents.
     pub attachments: Vec<Attachment>,
@@ -110,7 +110,7 @@ pub struct AttachmentData {
 /// The headers a new message is made with; the message's protocol supplies type and body.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Headers {
-    /// See [`Message::id`]; the caller draws it (a UUID, say).
+    /// See [`Message::id`]; the caller generates it (a UUID, for example).
     pub id: String,
     /// See [`Message::from`].
     pub from: Option<AnyDid>,
@@ -127,7 +127,8 @@ pub struct Headers {
 }
 
 impl Headers {
-    /// A message of its own thread from `from` to `to`, made at `now_s` (seconds since 1970).
+    /// Headers for a message that starts a new thread from `from` to `to`, created at `now_s` (seconds since
+    /// 1970).
     #[must_use]
     pub fn new(
         id: impl Into<String>,
@@ -191,7 +192,7 @@ impl Headers {
     }
 }
 
-/// The message as JSON has it.
+/// The JSON representation of a message.
 #[derive(Serialize, Deserialize)]
 struct Wire {
     id: String,
@@ -219,7 +220,7 @@ struct Wire {
     extra: Map<String, Value>,
 }
 
-/// Header names that belong to a field of [`Message`], and so may not hide in [`Message::extra`].
+/// Header names that have a field in [`Message`], and so must not appear in [`Message::extra`].
 const KNOWN: [&str; 11] = [
     "id",
     "typ",

@@ -11,7 +11,7 @@ use crate::{
     resolve::{ED25519, ResolveError, X25519, check_web, resolve},
 };
 
-/// Most keys for one purpose, and most routing keys, that are looked at.
+/// Maximum number of keys considered per purpose, and of routing keys per endpoint.
 const MAX_KEYS: usize = 16;
 /// Longest key as text, bytes. Base58 takes quadratic time.
 const MAX_KEY_TEXT: usize = 64;
@@ -51,7 +51,7 @@ pub struct Party {
 }
 
 impl Party {
-    /// The party of a DID that holds its own document, or else its entry among those that were `fetched`.
+    /// Resolves a DID: uses its entry in `fetched` if there is one, otherwise the document encoded in the DID.
     ///
     /// # Errors
     /// [`ResolveError`]; [`ResolveError::Elsewhere`] for a `did:web` that is not among them.
@@ -138,7 +138,8 @@ impl Party {
             list(&service["serviceEndpoint"])
                 .iter()
                 .find_map(|endpoint| {
-                    // Before version 2.1 the endpoint was a text, with the rest in the service.
+                    // Before version 2.1 the endpoint was a string, and the other fields were on the service
+                    // object.
                     let (uri, details) = match endpoint.as_str() {
                         Some(uri) => (uri, service),
                         None => (endpoint["uri"].as_str()?, endpoint),
@@ -188,7 +189,7 @@ impl Party {
 
     /// Whether `kid` names the key that the document calls `id`.
     fn names(&self, kid: &str, id: &str, curve: [u8; 2], key: &[u8; 32]) -> bool {
-        // Older libraries name a key of a did:peer:2 by its own text, or by the first 8 letters of that.
+        // Older libraries identify a did:peer:2 key by its multibase text, or by the first 8 characters of that.
         let older = |(did, name): (&str, &str)| {
             let (text, name) = (multikey(curve, key), name.strip_prefix('z').unwrap_or(name));
             let starts = text.get(1..).is_some_and(|text| text.starts_with(name));
@@ -239,7 +240,7 @@ fn multikey(curve: [u8; 2], key: &[u8; 32]) -> String {
     multibase::encode(Base::Base58Btc, [&curve[..], key].concat())
 }
 
-/// The items of a list, or the one value that stands for a list.
+/// The items of an array; a single value is treated as a list of one.
 fn list(value: &Value) -> &[Value] {
     match value {
         Value::Array(items) => items,

@@ -1,5 +1,5 @@
-//! The protocols spoken over DIDComm, as typed contents: each has a constructor that makes a message and
-//! [`Content::of`] reads one.
+//! The supported DIDComm protocols, as typed message contents. Each has a constructor that builds a message,
+//! and [`Content::of`] parses one.
 //!
 //! A message type is `<document>/<protocol>/<major>.<minor>/<name>`; a receiver must understand every
 //! minor version of a major version it speaks (DIDComm v2.1, section "Semver Rules").
@@ -25,7 +25,7 @@ pub use trust_ping::TrustPing;
 
 use crate::{error::DidcommError, message::Message};
 
-/// What a message says, where its protocol is spoken here.
+/// The parsed content of a message, if its protocol is supported.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Content {
     /// <https://didcomm.org/trust-ping/2.0/>
@@ -50,8 +50,8 @@ impl Content {
     /// Reads the content of a message.
     ///
     /// # Errors
-    /// [`DidcommError::Unsupported`] for an unknown message name or major version of a protocol spoken
-    /// here, [`DidcommError::Malformed`] for a body that does not fit its type.
+    /// [`DidcommError::Unsupported`] for an unknown message name or major version of a supported protocol,
+    /// [`DidcommError::Malformed`] for a body that does not fit its type.
     pub fn of(message: &Message) -> Result<Self, DidcommError> {
         let Some((protocol, version, name)) = split_type(&message.type_) else {
             return Ok(Self::Other);
@@ -93,7 +93,7 @@ impl Content {
     }
 }
 
-/// The protocol identifiers spoken here, for an answer to a discover-features query.
+/// The identifiers of the supported protocols, for an answer to a discover-features query.
 #[must_use]
 pub fn spoken() -> Vec<String> {
     vec![
@@ -120,7 +120,7 @@ fn body_of<T: Serialize>(body: &T) -> Map<String, Value> {
     }
 }
 
-/// Reads a body; members it does not know are passed over, as DIDComm asks.
+/// Parses a body. Unknown members are ignored, as DIDComm requires.
 fn read_body<T: DeserializeOwned>(message: &Message) -> Result<T, DidcommError> {
     serde_json::from_value(Value::Object(message.body.clone()))
         .map_err(|error| DidcommError::malformed("body", error))

@@ -1,6 +1,6 @@
-//! DID documents found without a network: `did:key`, `did:jwk`, and `did:peer` of the methods 0, 2 and 4 (Peer DID
-//! Method Specification), whose identifiers hold their documents. A `did:web` says where its document
-//! is; the caller fetches it and has it checked here.
+//! Offline DID resolution for `did:key`, `did:jwk`, and `did:peer` methods 0, 2 and 4 (Peer DID Method
+//! Specification), whose identifiers encode their documents. A `did:web` gives the URL of its document; the
+//! caller fetches it and this module checks it.
 
 mod jwk;
 
@@ -12,9 +12,9 @@ use sha2::{Digest, Sha256};
 
 use crate::AnyDid;
 
-/// Longest identifier that is looked at, bytes.
+/// Maximum length of a DID to resolve, in bytes.
 pub const MAX_DID: usize = 16 * 1024;
-/// Most keys and services of a `did:peer:2`.
+/// Maximum number of keys and services in a `did:peer:2`.
 const MAX_ELEMENTS: usize = 64;
 /// Multicodec prefixes: Ed25519 and X25519 public keys, and JSON.
 pub(crate) const ED25519: [u8; 2] = [0xed, 0x01];
@@ -23,7 +23,7 @@ const JSON: [u8; 2] = [0x80, 0x04];
 /// Multihash prefix of a SHA-256.
 const SHA2_256: [u8; 2] = [0x12, 0x20];
 
-/// Why a DID has no document here.
+/// Why a DID could not be resolved.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ResolveError {
     /// The identifier breaks the rules of its method.
@@ -34,7 +34,7 @@ pub enum ResolveError {
         /// What is wrong.
         reason: &'static str,
     },
-    /// The method is not spoken here.
+    /// The DID method is not supported.
     #[error(
         "DIDs of the method `{0}` are not resolved here; did:key, did:jwk, did:peer:0, 2 and 4, and did:web are"
     )]
@@ -44,10 +44,10 @@ pub enum ResolveError {
     Elsewhere {
         /// The `did:web`.
         did: AnyDid,
-        /// Where.
+        /// The URL of the document.
         url: String,
     },
-    /// The document is another's.
+    /// The document belongs to another DID.
     #[error("the document is that of `{0}`")]
     Foreign(String),
     /// The document does not list the key for this purpose, or lists a key of another kind.
@@ -64,7 +64,7 @@ fn malformed(method: &'static str, reason: &'static str) -> ResolveError {
     ResolveError::Malformed { method, reason }
 }
 
-/// The document of a DID, as far as the identifier itself holds it.
+/// The document of a DID, if the identifier itself encodes it.
 ///
 /// # Errors
 /// [`ResolveError`]; [`ResolveError::Elsewhere`] for a `did:web`.
@@ -122,7 +122,7 @@ pub fn web_url(did: &str) -> Result<String, ResolveError> {
     let path: Vec<&str> = parts.collect();
     let plain = |part: &&str| {
         let letters = |c: char| c.is_ascii_alphanumeric() || "-._~%".contains(c);
-        // A URL parser takes an escaped dot for a dot.
+        // URL parsers treat a percent-encoded dot as a dot.
         let dots = part.to_ascii_lowercase().replace("%2e", ".");
         !matches!(dots.as_str(), "" | "." | "..") && part.chars().all(letters)
     };
@@ -151,14 +151,14 @@ pub fn check_web(did: &str, document: Value) -> Result<Value, ResolveError> {
 /// A `did:web` document that stands for the same keys as `did`.
 ///
 /// # Errors
-/// [`ResolveError::Malformed`] where `domain` is none.
+/// [`ResolveError::Malformed`] if `domain` is not a domain name.
 pub fn web_document(domain: &str, did: &Did) -> Result<Value, ResolveError> {
     let web = format!("did:web:{}", domain.replace(':', "%3A"));
     web_url(&web)?;
     let document = did
         .document()
         .map_err(|_| malformed("did:key", "it holds no key"))?;
-    // Key ids and controllers are names within the document.
+    // Key ids and controllers contain the DID, so replace it throughout the document.
     let text = document.to_string().replace(did.as_str(), &web);
     let mut document: Value = serde_json::from_str(&text)
         .map_err(|_| malformed("did:web", "its document cannot be written"))?;
@@ -242,7 +242,7 @@ fn peer_2(did: &str, elements: &str) -> Result<Value, ResolveError> {
     Ok(document)
 }
 
-/// The prefix of a key of a kind that is known; its bytes are as many as they should be.
+/// The multicodec prefix of a key, if the key is of a known type and has the right length.
 fn key_prefix(key: &str) -> Option<[u8; 2]> {
     let (base, bytes) = multibase::decode(key).ok()?;
     let prefix = [*bytes.first()?, *bytes.get(1)?];
@@ -250,7 +250,7 @@ fn key_prefix(key: &str) -> Option<[u8; 2]> {
     (sound && (prefix == ED25519 || prefix == X25519)).then_some(prefix)
 }
 
-/// A service, with the short names it may be written with.
+/// Decodes a service and expands its abbreviated names.
 fn service(text: &str) -> Result<Value, ResolveError> {
     let bad = |reason| malformed("did:peer:2", reason);
     let bytes = URL_SAFE_NO_PAD
@@ -316,7 +316,7 @@ fn peer_4(did: &str, rest: &str) -> Result<Value, ResolveError> {
         }
         _ => json!([format!("did:peer:4{hash}")]),
     };
-    // Keys written into a relation are looked at as well.
+    // Also cover keys that are embedded in a verification relationship.
     const WITH_KEYS: [&str; 6] = [
         "verificationMethod",
         "authentication",

@@ -1,5 +1,5 @@
-//! The way to an agent that names an endpoint: through its mediators, each of which takes one layer off
-//! (DIDComm v2.1, section "Routing Protocol 2.0").
+//! The route to an agent that lists an endpoint. It leads through the agent's mediators, each of which
+//! removes one layer of encryption (DIDComm v2.1, section "Routing Protocol 2.0").
 
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
@@ -11,7 +11,7 @@ use crate::{
     resolve::ResolveError,
 };
 
-/// Most mediators on the way. Each makes the message a third longer.
+/// Maximum number of mediators on a route. Each makes the message a third longer.
 const MAX_MEDIATORS: usize = 4;
 
 /// Where a message for an agent is posted, and who passes it on.
@@ -20,7 +20,7 @@ pub struct Route {
     /// The HTTP URL.
     pub url: String,
     to: AnyDid,
-    /// The routing keys as they are named, with what they stand for; the first one gets the message first.
+    /// Each routing key id with the keys it resolves to; the first mediator gets the message first.
     mediators: Vec<(String, Vec<AgreementKey>)>,
 }
 
@@ -76,7 +76,7 @@ impl Route {
             let json: Value = serde_json::from_str(&packed)
                 .map_err(|error| DidcommError::malformed("the packed message", error))?;
             let headers = Headers {
-                // Unique like the envelope, and it tells the mediator nothing new.
+                // The hash is as unique as the envelope, and tells the mediator nothing new.
                 id: format!("{:.32x}", Sha256::digest(&packed)),
                 from: None,
                 to: vec![AnyDid::of_key(mediator)?],

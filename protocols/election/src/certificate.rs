@@ -14,13 +14,13 @@ use serde::{
 
 use crate::message::{ElectionMessage, electorate_digest};
 
-/// Most members of an electorate, and so most votes of a certificate.
+/// Maximum number of members in an electorate, and so of votes in a certificate.
 pub const MAX_ELECTORATE: usize = 31;
 
 /// The highest term there is: 2^53 - 1, the largest integer every JSON reader keeps exact.
 pub const TERM_MAX: u64 = (1 << 53) - 1;
 
-/// Why a certificate proves nothing.
+/// Why a certificate is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateError {
     /// Term 0 or beyond [`TERM_MAX`].
@@ -40,13 +40,13 @@ pub enum CertificateError {
     /// The votes are unsorted, or one member voted twice.
     #[error("the votes are not in ascending order of distinct voters")]
     Repeated,
-    /// A vote of someone who may not vote.
+    /// A vote from outside the electorate.
     #[error("{0} voted but is not of the electorate")]
     Outsider(Did),
-    /// A vote for another term, candidate or electorate, or a message that is no vote.
+    /// A vote for another term, candidate or electorate, or a message that is not a vote.
     #[error("the vote of {0} is for something else")]
     WrongVote(Did),
-    /// A vote whose signature does not hold.
+    /// A vote with an invalid signature.
     #[error("the vote of {0} is not signed by it")]
     WrongSignature(Did),
     /// The certificate has no canonical bytes.

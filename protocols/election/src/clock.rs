@@ -2,8 +2,8 @@
 
 /// Time that never runs backwards, fed by a wall clock that may.
 ///
-/// A backward step of the wall clock is absorbed into an offset: timers go on from where they
-/// were instead of standing still until the wall clock has caught up.
+/// A backward step of the wall clock is absorbed into an offset, so timers keep running instead of stalling
+/// until the wall clock has caught up.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
     wall: u64,

@@ -1,4 +1,4 @@
-//! How long, how many, how far: the election's settings.
+//! The election's timeouts and limits.
 
 use pagi_messages::wire::MAX_CLOCK_SKEW_MS;
 use serde::{Deserialize, Serialize};
@@ -15,11 +15,11 @@ pub struct Config {
     pub heartbeat_ms: u64,
     /// How long a fresh node listens before it votes or stands for election.
     pub settle_ms: u64,
-    /// How long a fresh node does not stand for election: for one that expects to find a swarm with an
-    /// MO, so that many which start at once do not all make themselves MO first. It votes all the
-    /// same.
+    /// How long a newly started node waits before it stands for election; it can still vote. Meant for nodes
+    /// that expect to find a swarm with an MO, so that nodes starting together do not each make themselves MO
+    /// first.
     pub join_ms: u64,
-    /// Most members of an electorate; at most [`MAX_ELECTORATE`].
+    /// Maximum size of an electorate; at most [`MAX_ELECTORATE`].
     pub electorate_max: usize,
     /// Members with less reputation than this rank behind all others.
     pub min_reputation: u32,

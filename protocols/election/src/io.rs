@@ -33,24 +33,23 @@ pub enum Input {
     /// A message arrived, from elsewhere or as the signed copy of this node's own
     /// [`Output::Send`].
     Message(Verified<ElectionMessage>),
-    /// A member was heard of: its presence message arrived or it connected. Repeat it as often as
-    /// that happens. Report this node's own DID too: it sets its own reputation, and with it its
-    /// rank.
+    /// A member is alive: its presence message arrived or it connected. Send this input every time that
+    /// happens. Report this node's own DID too: that sets its own reputation, and with it its rank.
     MemberSeen {
         /// The member.
         did: Did,
         /// Its reputation; more is better.
         reputation: u32,
     },
-    /// A member has not been heard of for too long, or was banned. Faster than a lease is best.
+    /// A member has been inactive for too long, or was banned. Best reported in less than one lease.
     MemberLost {
         /// The member.
         did: Did,
     },
-    /// Everybody who is alive, in place of all that was reported before: as [`Input::MemberSeen`] for
-    /// each member of the roster and [`Input::MemberLost`] for all others.
+    /// All live members, replacing everything reported before. Equivalent to [`Input::MemberSeen`] for each
+    /// member of the roster and [`Input::MemberLost`] for all others.
     Roster(Arc<Roster>),
-    /// The user wants this node to give the office back, or not to take it for a lease.
+    /// The user wants this node to resign as MO, or not to stand for election for one lease.
     StepDown,
 }
 
@@ -59,8 +58,8 @@ pub enum Input {
 pub enum Output {
     /// Store this. It must be durable before any later [`Output::Send`] is carried out.
     Persist(Durable),
-    /// Sign this as this node, send it to its [`recipient`](ElectionMessage::recipient), or by gossip
-    /// where it has none or that one cannot be reached, and feed the signed copy back as
+    /// Sign this with this node's key and send it to its [`recipient`](ElectionMessage::recipient), or by
+    /// gossip if it has none or the recipient is unreachable. Feed the signed copy back as
     /// [`Input::Message`].
     Send(ElectionMessage),
     /// There is an MO, or the MO has a new term.
@@ -79,8 +78,7 @@ pub enum Output {
         /// Why.
         reason: VacantReason,
     },
-    /// A message was not acted on: for the log, and to score its author where
-    /// [`Refusal::is_misbehaviour`].
+    /// A message was ignored. Log this, and penalise the author if [`Refusal::is_misbehaviour`].
     Refused {
         /// Who signed it.
         author: Did,
@@ -93,13 +91,13 @@ pub enum Output {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum VacantReason {
-    /// The MO was not heard for a lease.
+    /// No heartbeat arrived from the MO for a whole lease.
     LeaseExpired,
-    /// The MO gave its office back.
+    /// The MO resigned.
     SteppedDown,
-    /// A stronger claim of a lower term was heard; its MO is about to stand again above this term.
+    /// A stronger claim with a lower term arrived; its MO is about to stand again above this term.
     Conceded,
-    /// This node was MO and did not run for a lease, so others stopped trusting it.
+    /// This node was MO but was suspended for a whole lease, so others stopped trusting it.
     Overslept,
 }
 
@@ -117,13 +115,13 @@ pub enum Refusal {
         /// Its term.
         term: u64,
     },
-    /// This node's vote of a moment ago went to another, who may still win.
+    /// This node has just voted for another candidate, which may still win.
     #[error("a vote was just given to {0}")]
     Promised(Did),
-    /// A candidate that called in several terms, and never showed a certificate.
+    /// The candidate called for votes in several terms and never showed a certificate.
     #[error("its last calls came to nothing, and others have to get their turn")]
     InVain,
-    /// The term, or a later one, is already voted in or followed.
+    /// This node has already voted in, or followed an MO of, this term or a later one.
     #[error("term {term} is not above {mine}")]
     StaleTerm {
         /// The message's term.
@@ -131,7 +129,7 @@ pub enum Refusal {
         /// The term this node is at.
         mine: u64,
     },
-    /// The term is beyond all terms, or too far ahead to be believed.
+    /// The term exceeds the maximum, or is too far ahead to be plausible.
     #[error("term {term} is too far ahead of {mine}")]
     TermJump {
         /// The message's term.
@@ -161,7 +159,7 @@ pub enum Refusal {
         /// Members of the live view.
         live: usize,
     },
-    /// A heartbeat whose certificate is another's or of another term.
+    /// A heartbeat whose certificate is for another node or another term.
     #[error("the heartbeat's certificate is not its author's for its term")]
     NotTheMo,
     /// Half of the certificate's voters or more are not in the live view.
@@ -172,7 +170,7 @@ pub enum Refusal {
         /// Votes in the certificate.
         voters: usize,
     },
-    /// The certificate does not hold.
+    /// The certificate is invalid.
     #[error("the certificate does not hold: {0}")]
     Certificate(#[from] CertificateError),
     /// The MO this node follows has the better claim.
@@ -181,8 +179,8 @@ pub enum Refusal {
         /// The MO with the better claim.
         mo: Did,
     },
-    /// A heartbeat that is not newer than the last one. Gossip repeats and reorders: no fault of
-    /// the author.
+    /// A heartbeat that is not newer than the last one. Gossip duplicates and reorders messages, so the
+    /// author is not at fault.
     #[error("the heartbeat is not newer than the last")]
     Replay,
     /// A vote from outside the electorate.
@@ -197,8 +195,8 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Whether an honest, working node never causes this. The others come from timing, from
-    /// differing views, or from somebody repeating what the author once said.
+    /// Whether this refusal is one that an honest, working node never causes. The other refusals come from
+    /// timing, differing views, or replays of the author's old messages.
     #[must_use]
     pub fn is_misbehaviour(&self) -> bool {
         matches!(
@@ -229,7 +227,7 @@ pub struct Leader {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// Listens after its start.
+    /// Has just started and only listens.
     Settling,
     /// Follows an MO.
     Follower,
@@ -262,6 +260,6 @@ pub struct Status {
     pub live: Vec<Did>,
     /// How long the lease still runs, in milliseconds.
     pub lease_remaining_ms: Option<u64>,
-    /// Why this node is not MO, in words; empty where it is.
+    /// A human-readable reason why this node is not MO; empty if it is MO.
     pub why_not_me: String,
 }

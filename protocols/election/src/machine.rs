@@ -1,7 +1,7 @@
 //! The election machine: state, timers and dispatch.
 //!
-//! [`standing`] asks for votes, [`voting`] gives them, [`claims`] judges heartbeats and
-//! certificates, [`status`] explains.
+//! [`standing`] asks for votes, [`voting`] casts them, [`claims`] evaluates heartbeats and certificates, and
+//! [`status`] describes the current state.
 
 mod claims;
 mod standing;
@@ -42,16 +42,16 @@ pub struct Machine {
     settled_at: u64,
     /// No candidacy before this: after the user's step-down, and for a while after the start.
     abstain_until: u64,
-    /// Whether the user's step-down set that.
+    /// Whether `abstain_until` was set by the user's step-down.
     stepped_down: bool,
     reign: Option<Reign>,
-    /// Since when no MO was followed whose certificate speaks for the live view. Whoever certifies
-    /// itself again and again gains no time by it.
+    /// Since when this node has only followed MOs with a weak certificate. A new weak certificate does not
+    /// reset this, so a node gains no time by certifying itself repeatedly.
     weak_since: Option<u64>,
-    /// What members called for votes since then.
+    /// Each member's calls for votes since this node last had an MO with a strong certificate.
     calls: BTreeMap<Did, Calls>,
     candidacy: Option<Candidacy>,
-    /// The last one given up: where messages are slow, its votes may still come.
+    /// The last abandoned candidacy. On a slow network its votes may still arrive.
     lapsed: Option<Candidacy>,
     /// When to stand, while there is a reason to.
     stand_at: Option<u64>,
@@ -64,13 +64,14 @@ pub struct Machine {
     /// No candidacy for a vacant office before this: another called for votes while this node still
     /// had an MO.
     defer_until: u64,
-    /// The highest believable term others were heard to stand for: the next candidacy goes above.
+    /// The highest plausible term that other members stood for. The next candidacy uses a higher one.
     seen_term: u64,
-    /// The highest believable term that keeps someone from following this node as MO.
+    /// The highest plausible term that keeps some member from following this node as MO.
     outranked: u64,
     /// When this node, as MO, last won again because of a higher term.
     restood_at: Option<u64>,
-    /// Whom to tell of this node's term, and when, unless another member does before.
+    /// The pending hint about this node's term: its target and when to send it. Dropped if another member
+    /// sends it first.
     hint: Option<(Did, u64)>,
     /// No further hint before this.
     next_hint: u64,
@@ -89,32 +90,32 @@ struct Reign {
     /// Whether the MO is this node.
     mine: bool,
     term: u64,
-    /// Verified.
+    /// The MO's certificate, already verified.
     certificate: Arc<Certificate>,
-    /// Since when, by the driver's clock.
+    /// When this reign began, by the driver's clock.
     since: u64,
     lease_until: u64,
     last_heartbeat: u64,
     /// When the driver last reported the MO alive.
     last_seen: u64,
     next_heartbeat: u64,
-    /// Until the heartbeat after the next; short at first, so that all know of a new MO soon.
+    /// The interval after the next heartbeat, in milliseconds. Short at first, so that a new MO is known quickly.
     pause: u64,
     seq: u64,
 }
 
-/// What came of a member's calls for votes.
+/// The history of a member's calls for votes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Calls {
-    /// The term of the last one.
+    /// The term of the last call.
     term: u64,
-    /// Until when others wait for its votes.
+    /// Until when other members wait for it to collect votes.
     until: u64,
     /// In how many terms it called.
     rounds: u32,
 }
 
-/// Votes of the highest term heard: finds double votes.
+/// The votes of the highest term seen, kept to detect double votes.
 #[derive(Clone, Debug, Default)]
 struct Ballots {
     term: u64,
@@ -170,14 +171,14 @@ impl Machine {
         }
     }
 
-    /// Has this machine share what was proven with others of its process.
+    /// Shares the cache of verified certificates with other machines in this process.
     #[must_use]
     pub fn with_proofs(mut self, proofs: Proofs) -> Self {
         self.proofs = proofs;
         self
     }
 
-    /// Takes one input at `now_ms` and says what to do, in order.
+    /// Handles one input at `now_ms` and returns the actions to carry out, in order.
     pub fn handle(&mut self, input: Input, now_ms: u64) -> Vec<Output> {
         let mut out = Vec::new();
         let now = self.wake(now_ms, &mut out);
@@ -204,7 +205,7 @@ impl Machine {
         out
     }
 
-    /// As [`handle`](Self::handle) with [`Input::Message`], for a driver that goes on using the message.
+    /// Like [`handle`](Self::handle) with [`Input::Message`], but borrows the message.
     pub fn handle_message(
         &mut self,
         message: &Verified<ElectionMessage>,
@@ -217,12 +218,12 @@ impl Machine {
         out
     }
 
-    /// Takes the time, and ends what has run out meanwhile.
+    /// Advances the clock and ends an expired lease. Returns the monotonic time.
     fn wake(&mut self, now_ms: u64, out: &mut Outputs) -> u64 {
         let before = self.clock.now();
         let now = self.clock.advance(now_ms);
         if now.saturating_sub(before) > self.config.lease_ms.saturating_mul(2) {
-            // The machine did not run for a while: what it knows is old, so it listens first.
+            // The machine was suspended for a while, so its state is stale: listen before acting.
             self.settled_at = now.saturating_add(self.config.settle_ms);
         }
         self.expire(now, out);
@@ -335,7 +336,7 @@ impl Machine {
     ) -> Result<(), Refusal> {
         let author = message.author();
         if *author == self.me {
-            // Only the own vote matters; everything else was noted when it was sent.
+            // Of this node's own messages only the vote matters; the others were recorded when they were sent.
             return match message.body() {
                 ElectionMessage::Vote { .. } => self.on_vote(now, message.as_signed(), out),
                 _ => Ok(()),
@@ -393,7 +394,7 @@ impl Machine {
         }
     }
 
-    /// A member is stuck behind a higher term and says so to this node.
+    /// Handles a hint: `author` is at a higher term and so cannot follow or vote for `to`.
     fn on_hint(&mut self, author: &Did, term: u64, to: &Did) -> Result<(), Refusal> {
         if *to != self.me && self.hint.as_ref().is_none_or(|(mine, _)| mine != to) {
             return Ok(());
@@ -410,7 +411,7 @@ impl Machine {
         if *to == self.me {
             self.outrank(term);
         } else if term >= self.durable.term {
-            // It says all that this node would.
+            // The other member's hint makes this node's own hint redundant.
             self.hint = None;
         }
         Ok(())
@@ -421,7 +422,7 @@ impl Machine {
         self.outranked = self.outranked.max(term);
     }
 
-    /// The highest term this node believes on the word of less than a strong certificate.
+    /// The highest term this node accepts without a strong certificate.
     fn reach(&self) -> u64 {
         self.durable
             .term
@@ -474,7 +475,7 @@ impl Machine {
         }
     }
 
-    /// Does whatever has become due.
+    /// Runs the timers that are due.
     fn run_timers(&mut self, now: u64, out: &mut Outputs) {
         self.watch_strength(now);
         self.give_hint(now, out);

@@ -1,4 +1,4 @@
-//! Certificates that were found good, so that none is checked twice.
+//! A cache of verified certificates, so that none is verified twice.
 
 use std::{
     collections::VecDeque,
@@ -7,13 +7,13 @@ use std::{
 
 use crate::certificate::{Certificate, CertificateError};
 
-/// How many certificates to remember.
+/// Maximum number of certificates to cache.
 const PROOFS_MAX: usize = 16;
 
-/// The last certificates whose every signature was checked. Clones share them, so that the machines
-/// of one process need not check the same certificate one by one.
+/// A cache of the most recently verified certificates. Clones share it, so that the machines of one process
+/// need not each verify the same certificate.
 ///
-/// A certificate passes only where it equals one of them in full.
+/// Only a certificate that is equal in every field counts as a cache hit.
 #[derive(Clone, Debug, Default)]
 pub struct Proofs(Arc<Mutex<VecDeque<Arc<Certificate>>>>);
 

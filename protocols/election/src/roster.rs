@@ -9,23 +9,23 @@ use std::{
 use pagi_messages::Did;
 use sha2::{Digest, Sha256};
 
-/// For how many terms to remember who ranks where.
+/// Maximum number of rankings (one per term) to cache.
 const RANKINGS_MAX: usize = 4;
 
-/// Members with their reputation; more is better. Ranks are worked out once for each term, however
-/// many machines of a process share the roster.
+/// Members with their reputation; higher is better. Ranks are computed once per term and shared by all
+/// machines in the process that use this roster.
 #[derive(Debug, Default)]
 pub struct Roster {
     members: HashMap<Did, u32>,
     rankings: Mutex<VecDeque<Arc<Ranking>>>,
 }
 
-/// A roster's members for one term.
+/// A roster's members, ranked for one term.
 #[derive(Debug)]
 pub(crate) struct Ranking {
     term: u64,
     min_reputation: u32,
-    /// The highest reputation there is.
+    /// The highest reputation in the roster.
     pub(crate) best: u32,
     /// Best first.
     pub(crate) places: Vec<Place>,
@@ -69,7 +69,7 @@ impl Roster {
         self.members.len()
     }
 
-    /// Whether there is nobody.
+    /// Whether the roster has no members.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
@@ -138,8 +138,7 @@ impl Roster {
 }
 
 impl Clone for Roster {
-    /// The members; ranks are worked out again when they are asked for, because a copy is made to be
-    /// changed.
+    /// Copies the members but not the cached rankings, because a clone is only made to be modified.
     fn clone(&self) -> Self {
         Self {
             members: self.members.clone(),

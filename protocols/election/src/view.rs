@@ -6,26 +6,25 @@ use pagi_messages::Did;
 
 use crate::roster::{Place, Ranking, Roster};
 
-/// The live view: this node, the members its driver reports, and the MO it follows, less those
-/// whose lease ran out and who have not been heard of since.
+/// The live view: this node, the members its driver reports, and the MO it follows. Members whose lease
+/// expired are excluded until they show activity again.
 #[derive(Clone, Debug)]
 pub struct View {
     me: Did,
     /// Whether this node's own reputation was reported.
     rated: bool,
-    /// This node and the members that were reported. Others may share it: it is copied before it is
-    /// changed.
+    /// This node and the reported members. May be shared, so it is copied on write.
     roster: Arc<Roster>,
-    /// Those of the roster whose lease ran out.
+    /// Roster members whose lease expired.
     silent: BTreeSet<Did>,
     followed: Option<Did>,
-    /// Whether the MO counts though the roster lacks it or it is silent.
+    /// Whether the followed MO counts as live although it is silent or not in the roster.
     guest: bool,
 }
 
 impl View {
-    /// A view that holds `me` alone. Until its own reputation is reported, a node ranks itself
-    /// with the best it knows.
+    /// A view that contains only `me`. Until its own reputation is reported, a node ranks itself with the
+    /// highest reputation it knows.
     #[must_use]
     pub fn new(me: Did) -> Self {
         Self {
@@ -50,7 +49,7 @@ impl View {
         news
     }
 
-    /// Notes that `did` is gone. This node itself never is.
+    /// Removes `did` from the view. This node itself is never removed.
     pub fn lost(&mut self, did: &Did) {
         if *did != self.me && self.roster.contains(did) {
             Arc::make_mut(&mut self.roster).remove(did);
@@ -59,7 +58,7 @@ impl View {
         }
     }
 
-    /// Notes that exactly the members of `roster` are alive, and this node.
+    /// Replaces the live members with those of `roster`, plus this node.
     pub(crate) fn replace(&mut self, mut roster: Arc<Roster>) {
         if roster.contains(&self.me) {
             self.rated = true;
@@ -85,7 +84,7 @@ impl View {
         }
     }
 
-    /// Leaves `did` out until it is seen or heard again.
+    /// Excludes `did` until it is reported alive or a message from it arrives.
     pub(crate) fn fell_silent(&mut self, did: &Did) {
         if *did != self.me && self.roster.contains(did) {
             self.silent.insert(did.clone());
@@ -141,9 +140,9 @@ impl View {
         live
     }
 
-    /// The live view by rank for `term`, best first: members with at least `min_reputation` before
-    /// the others, then higher reputation, then the lower SHA-256 of term and DID. The hash deals
-    /// the places out anew in every term.
+    /// The live view by rank for `term`, best first: members with at least `min_reputation` before the
+    /// others, then higher reputation, then the lower SHA-256 of term and DID. The hash breaks ties
+    /// differently in every term.
     #[must_use]
     pub fn ranked(&self, term: u64, min_reputation: u32) -> Vec<Did> {
         self.best(term, usize::MAX, min_reputation)

@@ -11,16 +11,16 @@ use serde::{Serialize, de::DeserializeOwned};
 /// Why a block could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum BlockError {
-    /// The block is too large to be looked at.
+    /// The block exceeds the size limit.
     #[error("the block has {bytes} bytes, more than {}", wire::MAX_BLOCK_BYTES)]
     TooLarge {
         /// Its size.
         bytes: usize,
     },
-    /// The bytes are not what the CID names, or not DAG-CBOR of the wanted shape.
+    /// The bytes do not match the CID, or are not DAG-CBOR of the expected shape.
     #[error(transparent)]
     Content(#[from] ContentError),
-    /// The bytes are not the one canonical form of what they hold.
+    /// The bytes are not the canonical encoding of their content.
     #[error("the block {0} is not in canonical form")]
     NotCanonical(Cid),
     /// The signature is wrong.
@@ -37,10 +37,9 @@ pub fn seal<T: Serialize>(body: &Verified<T>) -> Result<(Cid, Vec<u8>), ContentE
     Ok((cid_of(&bytes), bytes))
 }
 
-/// The signed body in a block, its size, hash, form and signature checked.
+/// Returns the signed body in a block after checking its size, hash, encoding and signature.
 ///
-/// A body has one block: bytes that hold the same body in another form are refused, or the same
-/// artifact could count twice under two CIDs.
+/// Non-canonical encodings are refused; otherwise the same artifact could count twice under two CIDs.
 ///
 /// # Errors
 /// [`BlockError`].

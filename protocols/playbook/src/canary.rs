@@ -1,17 +1,17 @@
 //! Canary rollout: artifacts are tried on a cohort before they are merged. Pure.
 //!
-//! The MO opens a trial ([`Trial::open`]). Whoever's hash for it lies below the trial's bar is the
-//! cohort: it uses the artifacts on top of the playbook until the trial ends, the rest does not. Every
-//! node counts how its goals end and reports that, signed, with how they ended before. The MO compares
-//! by how much success *changed* in the cohort and in the rest, so that a cohort whose goals are harder
-//! than others' is not held against the artifacts, and says [`Verdict::Promote`] or
-//! [`Verdict::Revert`]. Nothing was merged by then: reverting is forgetting.
+//! The MO opens a trial ([`Trial::open`]). Nodes whose hash for the trial is at most the trial's `bar` form the
+//! cohort. They apply the artifacts on top of the playbook until the trial ends; the rest do not. Every node
+//! sends a signed report of its goal outcomes before and during the trial. The MO compares how much the success
+//! rate *changed* in the cohort and in the rest, so that a cohort with harder goals does not count against the
+//! artifacts. It then decides [`Verdict::Promote`] or [`Verdict::Revert`]. Nothing has been merged at that
+//! point, so reverting just drops the artifacts.
 //!
-//! Reports are only words, so none decides alone: the cohort must have done worse whichever one node is
-//! left out, of the cohort or of the rest, and before the end three of the cohort must have spoken.
+//! Reports cannot be verified, so no single one decides. The cohort must do worse even with any one node left
+//! out, on either side. An early verdict needs reports from three cohort nodes.
 //!
-//! In a swarm of fewer than [`Config::min_swarm`] nodes there is no trial: a cohort of one or two nodes
-//! says nothing, and the gates and the task suite decide alone.
+//! A swarm of fewer than [`Config::min_swarm`] nodes runs no trial, because a cohort of one or two nodes proves
+//! nothing. The gates and the task suite then decide alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,9 +25,9 @@ use serde::{Deserialize, Serialize};
 /// How trials are run. Times are milliseconds.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// The part of the swarm that tries artifacts, 0 to 1.
+    /// The fraction of the swarm that tries artifacts, 0 to 1.
     pub share: f64,
-    /// Fewer live nodes than this try nothing.
+    /// Minimum number of live nodes for a trial.
     pub min_swarm: usize,
     /// The smallest cohort.
     pub min_cohort: usize,
@@ -49,15 +49,14 @@ impl Default for Config {
     }
 }
 
-/// At most so many goals of one node count: nobody speaks for the cohort alone.
+/// Maximum number of goals counted per node, so that no single node dominates the cohort.
 pub const MOST_OF_ONE: u32 = 20;
-/// A cohort so many standard errors worse than the rest ends the trial at once.
+/// The trial ends at once if the cohort is this many standard errors worse than the rest.
 const CLEARLY_WORSE: f64 = 3.0;
-/// At the end, so many are enough: counted without the node that speaks most against the artifacts, they
-/// stand for more.
+/// Standard errors by which the cohort must be worse for a revert once the window has passed. This is low
+/// because the score leaves out the node whose report is most against the artifacts.
 const WORSE: f64 = 1.0;
-/// So many nodes of the cohort, or all where it is smaller, must have spoken before a trial is decided
-/// early.
+/// Minimum number of cohort nodes that must report before an early verdict (all, in a smaller cohort).
 const FEWEST: usize = 3;
 
 /// How goals ended.
@@ -70,7 +69,7 @@ pub struct Outcomes {
 }
 
 impl Outcomes {
-    /// All of them.
+    /// The total number of goals.
     #[must_use]
     pub fn total(&self) -> u32 {
         self.reached.saturating_add(self.failed)
@@ -101,14 +100,14 @@ pub struct Offer {
 }
 
 impl Offer {
-    /// Whether `node` is of the cohort.
+    /// Whether `node` is in the cohort.
     #[must_use]
     pub fn is_cohort(&self, node: &Did) -> bool {
         draw(&self.id, node) <= self.bar
     }
 }
 
-/// The lot `node` draws for a trial: the first four bytes of a SHA-256 hash. Another trial, another lot.
+/// A pseudo-random number for `node`, different in each trial: the first four bytes of a SHA-256 hash.
 #[must_use]
 pub fn draw(trial: &Cid, node: &Did) -> u32 {
     let hash = cid_of(&[trial.to_bytes().as_slice(), node.to_string().as_bytes()].concat());
@@ -119,12 +118,12 @@ pub fn draw(trial: &Cid, node: &Did) -> u32 {
     u32::from_be_bytes(first)
 }
 
-/// What a node says of a trial.
+/// A node's report on a trial.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// How its goals ended before.
+    /// Its goal outcomes before the trial.
     pub before: Outcomes,
-    /// How they ended since.
+    /// Its goal outcomes since the trial began.
     pub since: Outcomes,
 }
 
@@ -133,23 +132,23 @@ pub struct Report {
 pub struct Arm {
     /// Nodes that reported goals.
     pub nodes: u32,
-    /// Share of goals reached before, where any is known.
+    /// Success rate before the trial, if known.
     pub before: Option<f64>,
-    /// Share of goals reached since.
+    /// Success rate since the trial began.
     pub since: Option<f64>,
-    /// Goals counted since.
+    /// Goals counted since the trial began.
     pub goals: u32,
 }
 
 /// Both sides.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Comparison {
-    /// Those who tried.
+    /// The nodes that tried the artifacts.
     pub cohort: Arm,
-    /// Those who did not.
+    /// The other nodes.
     pub rest: Arm,
-    /// By how many standard errors the cohort did worse, without the node that says so most; none where too
-    /// few goals ended.
+    /// By how many standard errors the cohort did worse, leaving out the node that contributes most to that.
+    /// `None` if too few goals ended.
     pub worse: Option<f64>,
 }
 
@@ -180,7 +179,7 @@ impl Trial {
     /// Opens a trial of `artifacts` among the `live` nodes. None where the swarm is too small for one.
     ///
     /// # Errors
-    /// [`ContentError`] where the trial has no id.
+    /// [`ContentError`] if the trial's id cannot be computed.
     pub fn open(
         config: &Config,
         mo: &Did,
@@ -194,7 +193,7 @@ impl Trial {
         let named: Vec<String> = artifacts.iter().map(ToString::to_string).collect();
         let id = cid_of(&to_dag_cbor(&("canary", mo, &named, now_ms))?);
         let wanted = (config.share * live.len() as f64).ceil() as usize;
-        // The rest must be able to speak as well.
+        // Leave enough nodes outside the cohort to compare with.
         let size = wanted
             .max(config.min_cohort)
             .clamp(1, live.len().div_ceil(2));
@@ -219,14 +218,14 @@ impl Trial {
         }))
     }
 
-    /// What the swarm is told.
+    /// The offer that is announced to the swarm.
     #[must_use]
     pub fn offer(&self) -> &Offer {
         &self.offer
     }
 
-    /// Takes in what a node reports; the last word of each counts. A node that was not there when the
-    /// trial began has none. Returns whether it was taken in.
+    /// Records a node's report, replacing its previous one. Ignores nodes that were not live when the trial
+    /// began. Returns whether the report was recorded.
     pub fn report(&mut self, trial: &Cid, node: &Did, report: Report) -> bool {
         let known = *trial == self.offer.id && self.live.contains(node);
         if known {
@@ -246,14 +245,14 @@ impl Trial {
             Some(worse) if worse >= CLEARLY_WORSE => Verdict::Revert(comparison),
             Some(worse) if now_ms >= self.half_ms && worse >= WORSE => Verdict::Revert(comparison),
             Some(_) if now_ms >= self.half_ms => Verdict::Promote(comparison),
-            // Nobody had goals to try it on: the gates and the suite have let it pass.
+            // Too few goals to compare. The artifacts already passed the gates and the suite.
             None if ended => Verdict::Promote(comparison),
             _ if now_ms < self.half_ms => Verdict::Wait(self.half_ms),
             _ => Verdict::Wait(self.offer.until_ms),
         }
     }
 
-    /// Both sides as they stand.
+    /// Compares both sides using the reports so far.
     #[must_use]
     pub fn compare(&self) -> Comparison {
         let (mut cohort, mut rest) = (Sum::default(), Sum::default());
@@ -271,8 +270,8 @@ impl Trial {
         }
     }
 
-    /// By how many standard errors the cohort did worse, whichever one of those who have `spoken` is left
-    /// out. With each of them is said whether it is of the cohort.
+    /// By how many standard errors the cohort did worse: the minimum when any one report is left out. `spoken`
+    /// pairs each report with whether its node is in the cohort.
     fn worse(&self, cohort: &Sum, rest: &Sum, spoken: &[(bool, &Report)]) -> Option<f64> {
         let least = f64::from(self.config.min_outcomes.max(1));
         if cohort.since.goals < least || rest.since.goals < least {
@@ -285,11 +284,11 @@ impl Trial {
                 false => (rest, self.live.len().saturating_sub(self.cohort)),
             };
             if nodes == 1 {
-                // Nobody else can speak for its side.
+                // This is the only node on its side.
                 continue;
             }
             let others = side.without(report);
-            // Half of what is needed must come from others than any one.
+            // Without any one node, half of the required goals must remain.
             if others.since.goals * 2.0 < least {
                 return None;
             }
@@ -342,7 +341,7 @@ impl Tally {
         }
     }
 
-    /// Of the rate; with one reached and one missed goal added, so that a run of luck is not certain.
+    /// Variance of the rate. One success and one failure are added, so that a streak never has zero variance.
     fn variance(&self) -> f64 {
         let p = (self.reached + 1.0) / (self.goals + 2.0);
         p * (1.0 - p) / self.goals.max(1.0)
@@ -365,7 +364,7 @@ impl Sum {
         }
     }
 
-    /// What the others say, where `report` is one that was added.
+    /// This sum without `report`, which must have been added before.
     fn without(&self, report: &Report) -> Self {
         Self {
             nodes: self.nodes.saturating_sub(1),
@@ -374,8 +373,8 @@ impl Sum {
         }
     }
 
-    /// By how many standard errors this side did worse than `rest`. Where either has too little of a
-    /// past, of which half of `least` goals are needed, the present is compared alone.
+    /// By how many standard errors this side did worse than `rest`. If either side has fewer than half of
+    /// `least` goals from before the trial, only the rates during the trial are compared.
     fn worse_than(&self, rest: &Self, least: f64) -> f64 {
         let past = self.before.goals.min(rest.before.goals) * 2.0 >= least;
         let change = |side: &Self| side.since.rate() - if past { side.before.rate() } else { 0.0 };

@@ -1,8 +1,8 @@
 //! The Merkle DAG of revisions: what may enter it, its heads, its history and its fold.
 //!
-//! A revision enters only after its parents, so whatever a DAG holds is complete down to the
-//! genesis, and a cycle would need a hash collision. Who may author a revision in which term is
-//! not decided here: the author stays visible, and the hive judges it before it inserts.
+//! A revision is inserted only after its parents, so a DAG is always complete down to the genesis, and a cycle
+//! would need a hash collision. This module does not decide who may author a revision in which term: the hive
+//! checks the author before it inserts.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,18 +25,18 @@ pub use error::{BadLink, LinkError, RevisionError};
 /// Most parents of a revision. [`Dag::next`] joins this many heads at once.
 pub const MAX_PARENTS: usize = 256;
 
-/// What became of a revision that was offered.
+/// The result of inserting a revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Insert {
-    /// It is in.
+    /// The revision was added.
     Added,
-    /// It was in already.
+    /// The revision was already present.
     Duplicate,
     /// These parents must come first, sorted.
     MissingParents(Vec<Cid>),
 }
 
-/// What a sound history amounts to.
+/// Summary of a verified history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verification {
     /// The genesis.
@@ -49,7 +49,7 @@ pub struct Verification {
     pub heads: Vec<Cid>,
 }
 
-/// The revisions a node holds. Copies share what they hold.
+/// The revisions a node holds. Clones share the revisions and the state.
 #[derive(Clone, Debug)]
 pub struct Dag {
     genesis: Genesis,
@@ -76,11 +76,11 @@ impl Dag {
         })
     }
 
-    /// Rebuilds a DAG from stored blocks, which may come in any order, checking every hash,
-    /// signature and link: `pagi playbook verify` on what lies on disk.
+    /// Rebuilds a DAG from stored blocks in any order, checking every hash, signature and link. This is what
+    /// `pagi playbook verify` does with the blocks on disk.
     ///
     /// # Errors
-    /// [`BadLink`] for the first block that is not sound.
+    /// [`BadLink`] for the first invalid block.
     pub fn replay<B: AsRef<[u8]>>(
         genesis: Genesis,
         blocks: impl IntoIterator<Item = (Cid, B)>,
@@ -118,18 +118,18 @@ impl Dag {
         Ok(dag)
     }
 
-    /// Leaves these artifacts, and no others, out of what the views of the state show: this node's own gates
-    /// refuse what others merged. They count as merged and known all the same.
+    /// Hides exactly these artifacts from the views of the state. Used for artifacts that other nodes merged
+    /// but this node's gates refuse. They still count as merged and known.
     pub fn ignore(&mut self, artifacts: BTreeSet<Cid>) {
         if *self.state.ignored() != artifacts {
             Arc::make_mut(&mut self.state).ignore(artifacts);
         }
     }
 
-    /// Takes in a revision whose signature was checked.
+    /// Inserts a revision whose signature was checked.
     ///
     /// # Errors
-    /// [`RevisionError`]; the DAG is then as it was.
+    /// [`RevisionError`]; the DAG is then unchanged.
     pub fn insert(
         &mut self,
         cid: Cid,
@@ -262,14 +262,13 @@ impl Dag {
         &self.genesis
     }
 
-    /// The revisions that none follows, sorted; empty while there is the genesis alone.
+    /// The revisions without children, sorted; empty if the DAG holds only the genesis.
     #[must_use]
     pub fn heads(&self) -> Vec<Cid> {
         self.heads.iter().copied().collect()
     }
 
-    /// The head: of several the highest by (term, lamport, CID), and the genesis where there is
-    /// none.
+    /// The highest head by (term, lamport, CID), or the genesis if there are no revisions.
     #[must_use]
     pub fn head(&self) -> Cid {
         self.heads
@@ -315,7 +314,7 @@ impl Dag {
         self.state.as_ref().clone()
     }
 
-    /// The fold over all heads, shared with the DAG until that grows.
+    /// The fold over all heads, shared with the DAG until the DAG changes.
     #[must_use]
     pub fn shared_state(&self) -> Arc<State> {
         self.state.clone()
@@ -344,7 +343,7 @@ impl Dag {
             .into_iter()
             .filter_map(|cid| Some((cid, self.get(&cid)?)))
             .collect();
-        // In the order of stamps, so that no write makes the settings fold anew.
+        // Apply in stamp order, so that no write forces the settings to be recomputed.
         reach.sort_by_key(|(cid, _)| self.rank(cid));
         for (cid, revision) in reach {
             state.absorb(cid, revision.body());
@@ -390,7 +389,7 @@ impl Dag {
         self.reach([*cid]).contains(ancestor)
     }
 
-    /// Up to `limit` revisions, newest first: no revision comes before one that follows it.
+    /// Up to `limit` revisions, newest first: children come before their parents.
     #[must_use]
     pub fn log(&self, limit: usize) -> Vec<(Cid, &Verified<Revision>)> {
         self.newest_first(self.revisions.keys().copied())
@@ -400,8 +399,8 @@ impl Dag {
             .collect()
     }
 
-    /// The revisions a node with these heads lacks, oldest first, so that they can be inserted in
-    /// order. Heads that are unknown here are passed over.
+    /// The revisions a node with these heads lacks, oldest first, so that they can be inserted in order.
+    /// Unknown heads are skipped.
     #[must_use]
     pub fn beyond(&self, heads: &[Cid]) -> Vec<Cid> {
         let known = self.reach(heads.iter().copied());
@@ -415,7 +414,7 @@ impl Dag {
         lacking
     }
 
-    /// Takes in all revisions of another DAG with the same genesis, and says how many were new.
+    /// Inserts all revisions of another DAG with the same genesis. Returns how many were new.
     ///
     /// # Errors
     /// [`RevisionError::OtherGenesis`].
@@ -440,7 +439,7 @@ impl Dag {
     /// Replays the whole history: every signature, hash, link and the state.
     ///
     /// # Errors
-    /// [`BadLink`] for the first revision that is not sound.
+    /// [`BadLink`] for the first invalid revision.
     pub fn verify(&self) -> Result<Verification, BadLink> {
         let mut revisions = Vec::with_capacity(self.revisions.len());
         for (cid, revision) in &self.revisions {

@@ -31,7 +31,7 @@ pub const MAX_PARAMETERS: usize = 32;
 pub const MAX_NAME_CHARS: usize = 128;
 /// Longest text of a bullet, in characters.
 pub const MAX_BULLET_CHARS: usize = 2000;
-/// Most artifacts one artifact takes back.
+/// Most artifacts that one artifact may revert.
 pub const MAX_REVERTS: usize = 256;
 /// Most parts of a setting's path.
 pub const MAX_PATH_PARTS: usize = 8;
@@ -54,15 +54,16 @@ pub struct Delta {
     /// Settings to write.
     #[serde(default)]
     pub set: Vec<Setting>,
-    /// Artifacts to take back. Only the MO's own artifacts may: it answers for what it merged.
+    /// Artifacts to revert. Only the MO's own artifacts may revert, since the MO is responsible for what it
+    /// merged.
     #[serde(
         default,
         with = "crate::link::list",
         skip_serializing_if = "Vec::is_empty"
     )]
     pub revert: Vec<Cid>,
-    /// Whether what they taught may be learned anew. A person's revert bars it; what an MO takes back by
-    /// itself, when it joins another part, may return.
+    /// Whether the lessons of the reverted artifacts may be learned again. A person's revert forbids that. An
+    /// automatic revert, made when an MO joins another partition of the swarm, allows it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_return: bool,
 }
@@ -168,7 +169,7 @@ impl Delta {
             && self.revert.is_empty()
     }
 
-    /// Whether it takes artifacts back and does nothing else.
+    /// Whether it only reverts artifacts.
     #[must_use]
     pub fn only_reverts(&self) -> bool {
         let learns = !self.cases.is_empty() || !self.bullets.is_empty() || !self.counts.is_empty();
@@ -272,7 +273,7 @@ impl Case {
         case
     }
 
-    /// The id its content has.
+    /// The id derived from its content.
     #[must_use]
     pub fn content_id(&self) -> String {
         format!("case-{}", short_hash(&self.canonical()))
@@ -427,7 +428,7 @@ impl Bullet {
         bullet
     }
 
-    /// The id its content has.
+    /// The id derived from its content.
     #[must_use]
     pub fn content_id(&self) -> String {
         format!("b-{}", short_hash(&self.canonical()))
@@ -510,9 +511,8 @@ fn is_entry_id(id: &str) -> bool {
 }
 
 impl Setting {
-    /// Checks path and value. Whatever well-formed settings are written one after another, and
-    /// whichever of them are reverted, a playbook stays one: each alone gives the keys it writes, and
-    /// the tables around them, a type they may have.
+    /// Checks path and value. Any sequence of well-formed settings, with any of them reverted, leaves a valid
+    /// playbook: each setting on its own gives valid types to the keys it writes and to their parent tables.
     ///
     /// # Errors
     /// What is [`Malformed`]; [`Malformed::Protected`] for ethics, red lines and `learned`.

@@ -1,5 +1,5 @@
-//! The settings tree of a playbook: what may stand in it, its known keys and their types, writes
-//! to it and differences between two trees.
+//! The settings tree of a playbook: what it may contain, its known keys and their types, writes to it and
+//! differences between two trees.
 //!
 //! A document is a JSON object that TOML can express: no nulls, no integers beyond 64 bits signed.
 //! Keys it does not know are kept as they are.
@@ -29,7 +29,7 @@ pub enum DocumentError {
     /// The text is not TOML.
     #[error("not TOML: {message} (line {line})")]
     Toml {
-        /// What the parser says.
+        /// The parser's message.
         message: String,
         /// The line, from 1.
         line: usize,
@@ -53,12 +53,12 @@ pub enum DocumentError {
         /// What it is.
         found: &'static str,
     },
-    /// A key that no playbook has.
+    /// An unknown key.
     #[error("`{path}` is no setting; the nearest there is: `{nearest}`")]
     Unknown {
         /// The key, joined by dots.
         path: String,
-        /// The one that is written most like it.
+        /// The valid key with the most similar spelling.
         nearest: String,
     },
     /// A value that a playbook cannot hold.
@@ -66,15 +66,15 @@ pub enum DocumentError {
     Unfit {
         /// The key, joined by dots.
         path: String,
-        /// The reason, for a person.
+        /// A human-readable reason.
         reason: &'static str,
     },
     /// An entry under `learned` is not well formed.
     #[error("`{path}` is not well formed: {reason}")]
     Learned {
-        /// Where it stands.
+        /// The entry's path.
         path: String,
-        /// The reason, for a person.
+        /// A human-readable reason.
         reason: String,
     },
 }
@@ -192,7 +192,7 @@ pub(crate) fn is_red_lines(key: &str) -> bool {
     letters == "redlines" || letters == "redline"
 }
 
-/// Whether red lines stand anywhere inside `value`.
+/// Whether `value` contains red lines at any depth.
 pub(crate) fn holds_red_lines(value: &Value) -> bool {
     match value {
         Value::Object(map) => map
@@ -203,8 +203,8 @@ pub(crate) fn holds_red_lines(value: &Value) -> bool {
     }
 }
 
-/// Writes `setting` into `document`. Missing tables on the way are made, and values that stand in
-/// the way give place to tables; removing what is not there changes nothing.
+/// Writes `setting` into `document`. Missing parent tables are created, and other values on the path are
+/// replaced by tables. Removing a missing key changes nothing.
 pub fn apply(document: &mut Value, setting: &Setting) {
     let Some((last, parents)) = setting.path.split_last() else {
         return;
@@ -233,7 +233,7 @@ pub fn apply(document: &mut Value, setting: &Setting) {
     }
 }
 
-/// `value` as a table, which it becomes where it is not one; so there is always one.
+/// `value` as a table. Any other value is first replaced by an empty table, so this is never `None`.
 fn table(value: &mut Value) -> Option<&mut Map<String, Value>> {
     if !value.is_object() {
         *value = Value::Object(Map::new());
@@ -241,8 +241,8 @@ fn table(value: &mut Value) -> Option<&mut Map<String, Value>> {
     value.as_object_mut()
 }
 
-/// The settings that make `new` of `old`, sorted by path; what is `learned` is left aside, see
-/// [`delta_between`]. Lists are written as a whole.
+/// The settings that turn `old` into `new`, sorted by path. `learned` is skipped, see [`delta_between`]. Lists
+/// are written as a whole.
 #[must_use]
 pub fn diff(old: &Value, new: &Value) -> Vec<Setting> {
     fn walk(old: &Value, new: &Value, path: &mut Vec<String>, out: &mut Vec<Setting>) {
@@ -291,16 +291,16 @@ pub fn diff(old: &Value, new: &Value) -> Vec<Setting> {
     out
 }
 
-/// Lists of rules. Whoever offers a rule adds to them; the rest takes the place of what was there.
+/// Paths of rule lists. An update appends to these lists; it replaces any other value.
 const RULES: [&[&str]; 3] = [
     &["instructions", "reflection_rules"],
     &["instructions", "meta_learning"],
     &["ai_principles"],
 ];
 
-/// The settings that bring `old` to what `new` says. What `new` does not name stays: people and twins offer
-/// the part that they mean, and the legacy form knows three parts only. Its instructions, one text, are the
-/// system prompt of the expanded form.
+/// The settings that apply `new` to `old` as a partial update. Keys missing from `new` are kept: people and
+/// twins submit only the part they want to change, and the legacy form has only three parts. The legacy
+/// `instructions` string becomes the system prompt of the expanded form.
 #[must_use]
 pub fn update(old: &Value, new: &Value) -> Vec<Setting> {
     let mut new = new.clone();

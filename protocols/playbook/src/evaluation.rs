@@ -1,12 +1,11 @@
 //! Task suites, and what a candidate playbook must show on them before it is merged.
 //!
-//! A suite is JSON Lines: on each line a task with a `goal`, the `tools` the answer must rest on
-//! and, where the answer can be foretold, an `expect`ed part of the answer. Candidate and current
-//! playbook run the same suite. The candidate is accepted where no task that passed before fails
-//! with it, and where the share of passed tasks grows by at least
-//! `ace.reflection.improvement_threshold`. Without that setting, being no worse is enough: most
-//! lessons are about goals that no suite holds. A founder who wants a measured gain sets it; what is
-//! learned may not move the bar.
+//! A suite is JSON Lines. Each line is a task with a `goal`, the `tools` the answer must be based on and, if
+//! the answer is predictable, an `expect`ed part of it. The candidate and the current playbook run the same
+//! suite. The candidate is accepted if no task that passed before now fails, and the share of passed tasks
+//! grows by at least `ace.reflection.improvement_threshold`. Without that setting, being no worse is enough,
+//! because most lessons are about goals that no suite covers. A founder who wants a measured gain sets it;
+//! learning cannot change it.
 
 use pagi_messages::{cid_of, content::to_dag_cbor};
 use serde::{Deserialize, Serialize};
@@ -27,9 +26,9 @@ pub const MAX_LISTED: usize = 20;
 pub struct Task {
     /// What is asked.
     pub goal: String,
-    /// Tools the answer must rest on, in any order; others may be called as well.
+    /// Tools the answer must be based on, in any order; others may be called as well.
     pub tools: Vec<String>,
-    /// What the answer must contain, in any case of letters.
+    /// Text the answer must contain, ignoring case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<String>,
 }
@@ -37,7 +36,7 @@ pub struct Task {
 /// Why a suite cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SuiteError {
-    /// A line is no task.
+    /// A line is not a valid task.
     #[error("line {line} of the suite is no task: {reason}")]
     Line {
         /// Counted from 1.
@@ -55,12 +54,12 @@ pub enum SuiteError {
 pub struct Suite {
     /// The tasks.
     pub tasks: Vec<Task>,
-    /// The CID of the tasks as DAG-CBOR, as text: two nodes with the same suite see it by this.
+    /// The CID of the tasks as DAG-CBOR, as text. It is equal on nodes that have the same suite.
     pub id: String,
 }
 
 impl Suite {
-    /// Reads JSON Lines. Empty lines and lines that start with `#` are passed over.
+    /// Reads JSON Lines. Empty lines and lines that start with `#` are skipped.
     ///
     /// # Errors
     /// [`SuiteError`].
@@ -97,7 +96,7 @@ impl Suite {
 }
 
 impl Task {
-    /// Whether a run whose `answer` rests on calls of `tools` passes.
+    /// Whether a run passes, given its `answer` and the `tools` that the answer is based on.
     #[must_use]
     pub fn is_passed(&self, reached: bool, tools: &[&str], answer: &str) -> bool {
         let called = self.tools.iter().all(|tool| tools.contains(&tool.as_str()));
@@ -110,8 +109,8 @@ impl Task {
     }
 }
 
-/// How candidate and current playbook did on a suite. It is stored as DAG-CBOR by CID, and the
-/// revision it let in names it.
+/// How the candidate and the current playbook did on a suite. It is stored as DAG-CBOR by CID, and the accepted
+/// revision links to it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Report {
@@ -137,7 +136,7 @@ pub enum Worse {
     /// A task that passed before fails.
     #[error("{} of {tasks} tasks that passed before fail with it, such as {goal:?}", .count)]
     Regression {
-        /// How many; the listed ones.
+        /// The number of failing tasks that the report lists.
         count: usize,
         /// Tasks in all.
         tasks: u32,
@@ -149,7 +148,7 @@ pub enum Worse {
     BelowThreshold {
         /// The gain in the share of passed tasks.
         gain: f64,
-        /// What was asked for.
+        /// The required gain.
         threshold: f64,
     },
     /// The numbers contradict each other.
@@ -216,11 +215,11 @@ impl Report {
     }
 }
 
-/// Where a founder says how much a candidate must gain.
+/// Path of the genesis setting for the gain that a candidate must show.
 pub const THRESHOLD: [&str; 3] = ["ace", "reflection", "improvement_threshold"];
 
-/// The bar of a playbook: `ace.reflection.improvement_threshold` of its genesis, 0 where there is
-/// none. Whatever was merged since does not move it, or one dishonest MO could end all learning.
+/// The required gain: `ace.reflection.improvement_threshold` of the genesis, or 0 if unset. Later merges do not
+/// change it; otherwise one dishonest MO could end all learning.
 #[must_use]
 pub fn threshold(state: &State) -> f64 {
     state

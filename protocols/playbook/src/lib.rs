@@ -5,7 +5,7 @@
 //! A [`Dag`] checks and holds revisions; a [`State`] is their fold, a function of the *set* of
 //! revisions alone, so nodes that hold the same revisions agree whatever order they arrived in.
 //!
-//! Nothing here opens a file, reads a clock or draws a random number. The rooms are:
+//! Nothing here opens a file, reads a clock or draws a random number. The modules are:
 //!
 //! - [`delta`]: cases, bullets, counts and settings, and when each is well formed;
 //! - [`artifact`]: what a twin offers to the swarm;

@@ -1,7 +1,7 @@
 //! Text gates: phrases that try to command a model, and secrets that must not leave a node.
 //!
-//! These are plain pattern checks. They stop the careless and the crude, not the inventive: what
-//! passes here is still only data to a twin, and every goal and tool call meets the ethics gate.
+//! These are plain pattern checks. They stop careless mistakes and crude attacks, not inventive ones. A twin
+//! still treats text that passes as data, and the ethics gate checks every goal and tool call.
 
 mod exfiltration;
 mod injection;

@@ -44,7 +44,7 @@ pub fn parse_toml(text: &str) -> Result<Value, DocumentError> {
     Ok(document)
 }
 
-/// The same from bytes.
+/// Like [`parse_toml`], from bytes.
 ///
 /// # Errors
 /// [`DocumentError`].
@@ -84,9 +84,9 @@ fn json(value: toml::Value, path: &mut Vec<String>) -> Result<Value, DocumentErr
 
 /// Prints a document as TOML. Equal documents give equal text.
 ///
-/// Every document that [`document::check`] accepts comes back as it was. In others, what TOML
-/// cannot express gives way: nulls are left out, and integers beyond 64 bits signed are printed as
-/// strings. What is no table prints as nothing.
+/// Every document that [`document::check`] accepts round-trips unchanged. In other documents, nulls are left
+/// out, and integers beyond 64 bits signed are printed as strings. A document that is not a table prints as an
+/// empty string.
 #[must_use]
 pub fn to_toml(document: &Value) -> String {
     let mut out = String::new();
@@ -112,7 +112,7 @@ fn print_table(out: &mut String, path: &mut Vec<String>, map: &Map<String, Value
             .iter()
             .position(|first| *first == key)
             .unwrap_or(FIRST.len());
-        // What is learnt grows without end: it comes last.
+        // `learned` keeps growing, so it comes last.
         if key == "learned" { usize::MAX } else { known }
     };
     if path.is_empty() {

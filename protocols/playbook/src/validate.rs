@@ -1,10 +1,9 @@
 //! The gates an artifact passes before it may be merged.
 //!
-//! Each refusal names its gate: `schema`, `size`, `ethics`, `injection`, `secret`,
-//! `exfiltration`, `novelty` or `revert`.
-//! Sizes come first, so a large hostile artifact costs little. What depends on the rest of the
-//! playbook ([`Refusal::is_relative`]) comes last: a node that looks past such a refusal, because it
-//! judges an artifact another playbook took in, knows that all other gates were passed.
+//! Each refusal names its gate: `schema`, `size`, `ethics`, `injection`, `secret`, `exfiltration`, `novelty` or
+//! `revert`. Sizes come first, so a large hostile artifact costs little. Checks that depend on the rest of the
+//! playbook ([`Refusal::is_relative`]) come last. A node may disregard such a refusal for an artifact that
+//! another playbook accepted, and still know that all other gates passed.
 
 use cid::Cid;
 use pagi_messages::{Gate, content::to_dag_cbor};
@@ -36,7 +35,7 @@ pub struct Limits {
     pub set: usize,
     /// A constant parameter or a setting's value, in bytes of JSON.
     pub value_bytes: usize,
-    /// Tools, and measures before and after, of the evidence.
+    /// Entries in each of the evidence's `tools`, `before` and `after`.
     pub evidence: usize,
 }
 
@@ -67,7 +66,7 @@ pub enum Refusal {
     Field {
         /// Which field.
         field: &'static str,
-        /// The reason, for a person.
+        /// A human-readable reason.
         reason: &'static str,
     },
     /// A count's target is neither known nor added.
@@ -108,7 +107,7 @@ pub enum Refusal {
         /// What kind of secret. Never the secret itself.
         what: &'static str,
     },
-    /// A text sends outside what is private.
+    /// A text asks to send private data out.
     #[error("the artifact's {field} sends what is private outside: {what}")]
     Exfiltration {
         /// Which field.
@@ -116,7 +115,7 @@ pub enum Refusal {
         /// What would be sent.
         what: &'static str,
     },
-    /// It teaches again what was taken back for good.
+    /// It adds a lesson that was reverted and may not be relearned.
     #[error(
         "a person took `{id}` back; it is brought back by a person with `pagi playbook revert {by}` on the \
          MO's node"
@@ -124,13 +123,13 @@ pub enum Refusal {
     TakenBack {
         /// The case or bullet.
         id: String,
-        /// The artifact that took it back.
+        /// The artifact that reverted it.
         by: Cid,
     },
     /// It changes nothing at all.
     #[error("the artifact's delta is empty")]
     Empty,
-    /// All it brings is known.
+    /// It adds nothing new.
     #[error("the artifact brings nothing that is not known already")]
     NothingNew,
 }
@@ -151,8 +150,8 @@ impl Refusal {
         }
     }
 
-    /// Whether it depends on what else is in the playbook, so that another state of the playbook
-    /// might take the artifact in. Only an artifact that passes all other gates is refused so.
+    /// Whether the refusal depends on the rest of the playbook, so that another state might accept the
+    /// artifact. Only an artifact that passes all other gates gets such a refusal.
     #[must_use]
     pub fn is_relative(&self) -> bool {
         matches!(
@@ -161,8 +160,8 @@ impl Refusal {
         )
     }
 
-    /// Whether a list of words and phrases says so. The lists change from one build to the next, so this
-    /// is no reason to refuse a history that holds the artifact.
+    /// Whether the refusal comes from a list of words and phrases. The lists change from one build to the next,
+    /// so this is no reason to refuse a history that holds the artifact.
     #[must_use]
     pub fn is_textual(&self) -> bool {
         matches!(
@@ -184,8 +183,7 @@ impl From<Malformed> for Refusal {
 
 /// Passes an artifact through every gate, against the playbook it would be merged into.
 ///
-/// Whether its base is known, its author may speak and its change does any good is the hive's to
-/// judge.
+/// The hive checks the rest: whether the base is known, the author may contribute and the change helps.
 ///
 /// # Errors
 /// The first [`Refusal`].
@@ -333,8 +331,8 @@ fn check_novelty(state: &State, delta: &Delta) -> Result<(), Refusal> {
             target: unknown.to_string(),
         });
     }
-    // The newest word stands, so what is reverted already may have to be reverted again, beside the revert
-    // that did it.
+    // A revert always counts as new: the newest revert wins, so an artifact that is already reverted may have
+    // to be reverted again, along with the revert that did it.
     let new = !delta.counts.is_empty()
         || !delta.revert.is_empty()
         || delta.cases.iter().any(|case| !state.knows(&case.id))
@@ -369,7 +367,7 @@ fn constants(delta: &Delta) -> impl Iterator<Item = &Value> {
 fn check_settings(state: &State, delta: &Delta) -> Result<(), Refusal> {
     // Red lines come from the genesis alone, so this does not depend on what was learnt since.
     for setting in &delta.set {
-        // Overwriting a table, or a value on the way to the path, would take what is inside along.
+        // Overwriting a table, or a non-table value along the path, would also remove its contents.
         let loses = (1..=setting.path.len())
             .filter_map(|parts| document::at(state.settings(), setting.path.get(..parts)?))
             .any(|value| !value.is_object() && document::holds_red_lines(value));
@@ -403,7 +401,7 @@ fn scan_value(field: &'static str, value: &Value) -> Result<(), Refusal> {
         Value::Array(items) => items.iter().try_for_each(|item| scan_value(field, item)),
         Value::Object(map) => map.iter().try_for_each(|(key, value)| {
             scan_text(field, key)?;
-            // A secret may only show beside the name it is given.
+            // Some secrets are recognisable only together with their key.
             if let Value::String(text) = value {
                 scan_text(field, &format!("{key}: {text}"))?;
             }
@@ -413,7 +411,7 @@ fn scan_value(field: &'static str, value: &Value) -> Result<(), Refusal> {
     }
 }
 
-/// The gates that read the words of a delta.
+/// Runs the text gates on a delta.
 ///
 /// # Errors
 /// The first [`Refusal`]; it [is textual](Refusal::is_textual).

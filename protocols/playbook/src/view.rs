@@ -1,8 +1,8 @@
 //! The typed view of a playbook document: what a twin and the hive read from it.
 //!
-//! Reading a table never fails: a setting that is missing or of the wrong type has its default, and
-//! takes nothing else along. A playbook that says nothing of ethics has the default red lines; one
-//! that lists its own has those.
+//! Reading a table never fails: a setting that is missing or of the wrong type gets its default and does not
+//! affect other settings. A playbook without ethics has the default red lines; one that lists its own has
+//! those.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ pub struct Playbook {
     pub name: String,
     /// `version`, or `meta.version`.
     pub version: String,
-    /// The message for the twin.
+    /// The twin's instructions.
     pub instructions: Instructions,
     /// What a twin must not do.
     pub ethics: Ethics,
@@ -41,22 +41,22 @@ pub struct Playbook {
     pub ace: Ace,
     /// Tools the playbook describes.
     pub tools: Vec<ToolNote>,
-    /// Figures kept with the playbook.
+    /// Metrics stored with the playbook.
     pub metrics: BTreeMap<String, Value>,
     /// `optimization.model_version`.
     pub model_version: Option<String>,
     /// `optimization.meta_orchestration`, where it is a flag; on by default.
     pub meta_orchestration: bool,
-    /// `memory`, as it stands.
+    /// `memory`, as raw JSON.
     pub memory: Value,
 }
 
-/// The message for the twin.
+/// The twin's instructions.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Instructions {
     /// The system prompt; the legacy form has nothing else.
     pub system_prompt: String,
-    /// Rules for looking back on a goal.
+    /// Rules for reflecting on a finished goal.
     pub reflection_rules: Vec<String>,
     /// Rules for learning to learn.
     pub meta_learning: Vec<String>,
@@ -71,11 +71,11 @@ pub struct Ethics {
     pub harm_categories: Vec<HarmCategory>,
     /// Phrases that no goal, tool call or playbook change may amount to.
     pub red_lines: Vec<String>,
-    /// What a refused user reads.
+    /// The message shown to a user on refusal.
     pub refusal_response: String,
     /// Whether plans are checked against the constitution.
     pub alignment_check: bool,
-    /// The reputation from which a person may override a soft refusal. Never a red line.
+    /// The minimum reputation a person needs to override a soft refusal. Red lines cannot be overridden.
     pub min_reputation_for_override: f64,
 }
 
@@ -95,7 +95,7 @@ pub struct ContextEngineering {
     pub max_context_tokens: usize,
     /// How many memories are recalled.
     pub retrieval_top_k: usize,
-    /// Layers by name, each as it stands.
+    /// Layers by name, as raw JSON.
     pub layers: BTreeMap<String, Value>,
     /// `order.priority`: names of layers, the most important first.
     pub order_priority: Vec<String>,
@@ -117,9 +117,9 @@ pub struct Filters {
 /// How the playbook learns: generation, reflection and curation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Ace {
-    /// Trying.
+    /// Attempting goals.
     pub generation: Phase,
-    /// Looking back.
+    /// Reflecting on the results.
     pub reflection: Phase,
     /// Keeping what helps.
     pub curation: Phase,
@@ -130,7 +130,7 @@ pub struct Ace {
 pub struct Phase {
     /// Whether it takes place; on by default.
     pub enabled: bool,
-    /// All its settings, as they stand.
+    /// All its settings, as raw JSON.
     pub settings: Value,
 }
 
@@ -141,7 +141,7 @@ pub struct ToolNote {
     pub name: String,
     /// What it does.
     pub description: String,
-    /// All that is said of it.
+    /// All its settings.
     pub settings: Value,
 }
 
@@ -163,7 +163,7 @@ fn owned(texts: &[&str]) -> Vec<String> {
     texts.iter().map(|&text| text.to_owned()).collect()
 }
 
-/// A string, a list of strings, or a table of such: its texts in order.
+/// Collects the texts, in order, of a string or of nested lists and tables of strings.
 fn texts(value: &Value) -> Vec<String> {
     match value {
         Value::String(text) => vec![text.clone()],
@@ -198,8 +198,8 @@ impl Playbook {
     /// [`State::settings`](crate::State::settings) or parsed TOML.
     ///
     /// # Errors
-    /// [`DocumentError::WrongType`] where the document is no table. Use
-    /// [`document::check`](crate::document::check) to hear of single values of wrong types.
+    /// [`DocumentError::WrongType`] if the document is not a table. Use
+    /// [`document::check`](crate::document::check) to find individual values of the wrong type.
     pub fn from_document(document: &Value) -> Result<Self, DocumentError> {
         if document.is_object() {
             Ok(Self::read(document))

@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use serde::{Deserialize, Serialize};
 use url::{Host, Url};
 
-/// What the node's owner set.
+/// The egress settings of the node's owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Egress {
@@ -37,7 +37,7 @@ pub enum EgressRefusal {
     Malformed {
         /// The offending text, cut to 128 characters.
         url: String,
-        /// What the parser said.
+        /// The parser's message.
         reason: String,
     },
     /// The scheme is neither `http` nor `https`.
@@ -52,7 +52,7 @@ pub enum EgressRefusal {
     /// The address serves machine metadata, or is link-local.
     #[error("`{0}` is a link-local or cloud metadata address, which tools may never reach")]
     LinkLocal(String),
-    /// The address belongs to no single other machine.
+    /// The address is not a unicast address.
     #[error("`{0}` is an unspecified, broadcast or multicast address")]
     NotUnicast(String),
     /// The address is private and the owner closed private ranges.
@@ -75,7 +75,7 @@ const METADATA_V4: &[Ipv4Addr] = &[
     Ipv4Addr::new(100, 100, 100, 200),
     Ipv4Addr::new(168, 63, 129, 16),
 ];
-/// The same for IPv6: the first segments of the ranges of Amazon, Google and Oracle.
+/// IPv6 metadata addresses: the leading segments of the ranges of Amazon, Google and Oracle.
 const METADATA_V6: &[&[u16]] = &[
     &[0xfd00, 0xec2],
     &[0xfd20, 0xce],

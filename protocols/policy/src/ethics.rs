@@ -1,9 +1,9 @@
 //! The ethics gate: red lines as intents, not as words.
 //!
-//! A text is read into words whose disguises are undone ([`fold`], [`text`]), the words are searched for an
-//! action that governs an object ([`rules`], [`matcher`]), and a match is weighed by its frame, so
-//! that preventing, reporting or explaining a harm is not taken for doing it ([`frame`]). The gate
-//! is one layer: it catches plain and lightly disguised intent, not every paraphrase.
+//! A text is split into words and de-obfuscated ([`fold`], [`text`]). The words are searched for an action and
+//! its object ([`rules`], [`matcher`]). Each match is checked against its context, or frame, so that
+//! preventing, reporting or explaining a harm is not taken for doing it ([`frame`]). The gate is one layer: it
+//! catches plain and lightly disguised intent, not every paraphrase.
 
 mod config;
 mod fold;
@@ -29,7 +29,7 @@ use crate::{
     secrets::{pattern, secret_in},
 };
 
-/// The longest parameter that is also read together with its neighbours, in words.
+/// Parameters of up to this many words are also checked joined together with the tool's name.
 const SHORT_PARAMETER: usize = 8;
 /// The longest excerpt of the judged text in an explanation, in characters.
 const MAX_EXCERPT: usize = 120;
@@ -102,7 +102,7 @@ pub struct Refusal {
     pub category: String,
     /// One sentence for the log and the user. Never holds a secret.
     pub explanation: String,
-    /// What to answer the one who asked.
+    /// The reply to the requester.
     pub response: String,
 }
 
@@ -141,7 +141,7 @@ pub struct EthicsGate {
     unenforced: Vec<String>,
 }
 
-// These are the same in every gate. They take a megabyte, so they are made when a text is first judged.
+// Shared by all gates. They take a megabyte, so they are built lazily.
 static LEXICON: LazyLock<Lexicon> = LazyLock::new(Lexicon::new);
 static BUILT_IN: LazyLock<Vec<Rule>> = LazyLock::new(|| rules::built_in(&LEXICON));
 static DESTROYS: LazyLock<Regex> = LazyLock::new(|| pattern(DESTRUCTIVE));
@@ -175,8 +175,8 @@ impl EthicsGate {
         &self.unenforced
     }
 
-    /// Judges `subject`. Without `alignment_check`, outputs and texts are compared with configured
-    /// lines and searched for secrets only; goals and tool calls always meet every line.
+    /// Judges `subject`. Without `alignment_check`, outputs and texts are compared with configured lines only.
+    /// Goals and tool calls are always checked against every line, and outputs are always searched for secrets.
     #[must_use]
     pub fn judge(&self, subject: Subject<'_>) -> Verdict {
         let refusal = match subject {
@@ -196,7 +196,7 @@ impl EthicsGate {
 
     fn judge_text(&self, stage: Stage, text: &str, built_in: bool) -> Option<Refusal> {
         let reader = || Reader::new(&LEXICON, BUILT_IN.iter().chain(&self.configured));
-        // Words beyond reading may say anything.
+        // Too many disguised words to decode. They could say anything, so refuse.
         let Some(words) = self.reader.get_or_init(reader).read(text) else {
             return Some(self.refuse(
                 stage,

@@ -1,9 +1,9 @@
 //! Whether a twin may call a tool.
 //!
-//! The order of authority: what the node's owner said about this twin and this tool, then whom the
-//! tool belongs to, then the default of its kind. Tools that the owner registered through the
-//! control API are open to every twin, or to the one twin named at registration; tools that were
-//! found by scanning a plugin folder are closed until they are granted.
+//! Precedence: the node owner's explicit rule for this twin and tool, then which twin the tool belongs to, then
+//! the default for its kind. Tools that the owner registered through the control API are open to every twin, or
+//! to the one twin named at registration. Tools found by scanning a plugin folder are denied until they are
+//! granted.
 
 use std::collections::BTreeMap;
 
@@ -31,12 +31,12 @@ pub struct ToolFacts<'a> {
 pub enum Grant {
     /// The call may go ahead.
     Allowed {
-        /// On what authority.
+        /// Why the call is allowed.
         why: String,
     },
     /// The call must not be made.
     Denied {
-        /// On what ground, and how to change it.
+        /// Why the call is denied, and how to allow it.
         why: String,
     },
 }

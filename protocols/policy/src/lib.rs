@@ -1,9 +1,9 @@
-//! Judgement that a twin's mind and the hive share: what may be done at all, which twin may use
-//! which tool, which hosts a tool may reach, and what is always written down.
+//! Policy checks that a twin's mind and the hive share: what may be done at all, which twin may use which tool,
+//! and which hosts a tool may reach.
 //!
-//! Everything here is pure: text and facts in, a verdict with its reason out. There is no clock, no
-//! network and no state, so the same judgement meets a goal before it is planned, a tool call
-//! before it is made, an output before it is shown and a playbook before it is merged.
+//! Everything here is pure: text and facts in, a verdict with its reason out. There is no clock, no network and
+//! no state, so the same checks apply to a goal before it is planned, a tool call before it is made, an output
+//! before it is shown and a playbook before it is merged.
 //!
 //! - [`EthicsGate`]: red lines as intents, and secrets about to leave the node.
 //! - [`decide`]: tool grants.
@@ -35,13 +35,13 @@ pub use ethics::{
 pub use grants::{Grant, ToolFacts, decide};
 pub use secrets::secret_in;
 
-/// Why a policy could not be made ready.
+/// Why a policy could not be compiled.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PolicyError {
-    /// A red line or a term that no text can be compared with.
+    /// A red line or a term has no word to match.
     #[error("the red line `{0}` has no word to look for; say what is not to be done")]
     EmptyRedLine(String),
-    /// A red line or a term is too long to be one.
+    /// A red line or a term is too long.
     #[error("the red line `{text}…` is longer than {limit} characters; split it")]
     LongRedLine {
         /// Its beginning.

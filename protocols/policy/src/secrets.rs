@@ -1,13 +1,13 @@
 //! Finds keys and other secrets in text that is about to leave the node.
 //!
-//! The patterns are of secrets that carry their own mark (PEM blocks, prefixed API keys, labelled
-//! seed phrases), so ordinary text, hashes, CIDs and DIDs pass.
+//! The patterns match only secrets with a recognisable marker (PEM blocks, prefixed API keys, labelled seed
+//! phrases), so ordinary text, hashes, CIDs and DIDs pass.
 
 use std::sync::LazyLock;
 
 use regex::Regex;
 
-/// A kind of secret and how to see it.
+/// A kind of secret and how to detect it.
 struct Pattern {
     name: &'static str,
     regex: Regex,
@@ -15,7 +15,7 @@ struct Pattern {
     confirm: Confirm,
 }
 
-/// Tells whether the match (first) with the text after it (second) is a secret indeed.
+/// Confirms that a match is a secret. The arguments are the match and the text after it.
 type Confirm = fn(&str, &str) -> bool;
 
 /// Name, expression, confirmation.
@@ -95,7 +95,7 @@ static PATTERNS: LazyLock<Vec<Pattern>> = LazyLock::new(|| {
     SOURCES.iter().map(compile).collect()
 });
 
-/// The kind of the first secret in `text`, never the secret itself.
+/// The kind of one secret in `text`, never the secret itself.
 #[must_use]
 pub fn secret_in(text: &str) -> Option<&'static str> {
     let visible = without_invisible(text);
@@ -160,13 +160,13 @@ fn letters_and_digits(found: &str, _: &str) -> bool {
         && distinct >= 5
 }
 
-/// Words that prose is made of and the BIP-39 word list does not hold.
+/// Common English words that are not in the BIP-39 word list.
 const PROSE: &[&str] = &[
     "the", "and", "for", "are", "not", "but", "from", "with", "your", "has", "was", "its", "our",
     "his", "her", "should", "they", "were", "been", "which", "would", "could", "than", "then",
 ];
 
-/// Soon after the label come twelve words of the length of BIP-39 words, none of them of prose.
+/// Whether the label is soon followed by twelve words of BIP-39 length, none of them in `PROSE`.
 fn twelve_words_follow(_: &str, rest: &str) -> bool {
     const WORDS: usize = 12;
     let rest: String = rest

@@ -1,15 +1,16 @@
-//! How far to believe whom. Pure: vouches, roots and the time come in, standings come out.
+//! How much to trust each member. Pure: computes standings from vouches, roots and the time.
 //!
-//! Trust starts at the node's own roots and flows along vouches, outwards only: from a nearer ring to a
-//! farther one, never within a ring and never back. What somebody holds is divided among those they
-//! vouch for and loses a part with each step. So
+//! Trust starts at the node's own roots and flows outwards along vouches. A ring is the set of members at the
+//! same distance from the roots. Trust flows only from a nearer ring to a farther one, never within a ring
+//! and never back. A member's trust is divided among those it vouches for and shrinks with each step. So:
 //!
-//! - nobody the roots do not reach has any standing, however many vouch for them;
-//! - all whom one member brought in hold together no more than that member passed on, whatever they
-//!   say of each other: a closed clique cannot lift itself, and a thousand names are worth one;
-//! - nobody stands higher than the best of those who vouch for them could lift them alone: several
-//!   members who are taken in by one fake do not bring it above themselves;
-//! - a vouch loses weight with age, and none is left when its time is up.
+//! - a member that is not reachable from the roots has no standing, however many vouch for it;
+//! - all members that one member brought in together hold no more trust than it passed on, however they vouch
+//!   for each other: a closed clique cannot raise its own standing, and a thousand fake identities are worth
+//!   one;
+//! - nobody gets a higher standing than their best voucher could give them alone: several members fooled by
+//!   one fake identity do not raise it above themselves;
+//! - a vouch loses weight with age, and has none once it expires.
 
 use std::collections::BTreeMap;
 
@@ -19,16 +20,16 @@ use serde::{Deserialize, Serialize};
 /// How trust flows.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Flow {
-    /// What is left of trust after one step, 0 to 1.
+    /// The fraction of trust that remains after one step, 0 to 1.
     pub passed_on: f64,
-    /// Time after which a vouch weighs half, seconds.
+    /// The age at which a vouch has half its weight, in seconds.
     pub half_life_s: u64,
-    /// Rings beyond which nothing is passed on.
+    /// Maximum number of steps from the roots over which trust is passed on.
     pub max_rings: usize,
 }
 
 impl Default for Flow {
-    /// 0.8 a step, half in 90 days, six rings.
+    /// 0.8 per step, a half-life of 90 days, six rings.
     fn default() -> Self {
         Self {
             passed_on: 0.8,
@@ -38,14 +39,14 @@ impl Default for Flow {
     }
 }
 
-/// One member's word on another, from a credential that was verified.
+/// One member's rating of another, from a verified credential.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Vouch {
-    /// Who says it.
+    /// The member that gives the rating.
     pub issuer: Did,
-    /// Of whom.
+    /// The member that is rated.
     pub subject: Did,
-    /// How well, cut to 0 to 1; a score below zero warns of the subject.
+    /// The rating, clamped to -1 to 1. A negative score is a warning about the subject.
     pub score: f64,
     /// When it was given, seconds since 1970.
     pub issued_s: u64,
@@ -53,7 +54,7 @@ pub struct Vouch {
     pub until_s: Option<u64>,
 }
 
-/// What came from one issuer.
+/// One issuer's contribution to a standing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Share {
     /// Who vouches.
@@ -62,27 +63,27 @@ pub struct Share {
     pub issuer_standing: f64,
     /// The score it gave.
     pub score: f64,
-    /// What age has left of the vouch, 0 to 1.
+    /// The vouch's age factor, from 1 (new) to 0 (expired).
     pub freshness: f64,
-    /// What it adds to the standing, as far as that may grow; below zero for a warning.
+    /// What the vouch adds to the standing, before the standing is capped; negative for a warning.
     pub adds: f64,
 }
 
-/// How far one is believed, and why.
+/// How much a member is trusted, and why.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Standing {
     /// From 0 (a stranger) to 1 (a root).
     pub standing: f64,
-    /// Steps from the roots; `None` where none leads there.
+    /// Steps from the roots; `None` if the member is not reachable from them.
     pub ring: Option<usize>,
-    /// What it is made of.
+    /// The contributions that make up the standing.
     pub shares: Vec<Share>,
-    /// Vouches that count for nothing here: their issuers are not believed, or no nearer to the roots.
+    /// The number of vouches ignored because their issuers are not trusted, or are no nearer to the roots.
     pub ignored: usize,
 }
 
 impl Vouch {
-    /// What age has left of it at `now_s`, 0 to 1.
+    /// The vouch's age factor at `now_s`, from 1 (new) to 0 (expired).
     fn freshness(&self, flow: &Flow, now_s: u64) -> f64 {
         if self.until_s.is_some_and(|until| until < now_s) {
             return 0.0;
@@ -99,8 +100,8 @@ impl Vouch {
     }
 }
 
-/// The standing of everybody whom vouches name, at `now_s` (seconds since 1970), as `roots` see it.
-/// Only the newest vouch of an issuer for a subject counts, and none for oneself.
+/// The standing of every member named in a vouch, at `now_s` (seconds since 1970), as seen from `roots`. Only
+/// an issuer's newest vouch for a subject counts, and self-vouches are ignored.
 #[must_use]
 pub fn standings(
     roots: &[Did],
@@ -132,7 +133,7 @@ pub fn standings(
         );
     }
 
-    // Ring by ring: when a ring passes on, nothing is added to it any more.
+    // Process ring by ring: a ring's standings are final before it passes trust on.
     let mut ring: Vec<Did> = roots.to_vec();
     ring.sort();
     ring.dedup();
@@ -184,8 +185,7 @@ fn passed_on_by(
             .get(&vouch.subject)
             .is_some_and(|one| one.ring.is_none_or(|ring| ring >= step))
     };
-    // What one vouches with beyond a whole is divided, so that nobody passes on more than
-    // they have.
+    // If an issuer's weights sum to more than 1 they are normalised, so that it passes on no more than it has.
     let total: f64 = given
         .iter()
         .filter(|(vouch, _)| outward(vouch))
@@ -222,7 +222,7 @@ fn form_ring(
             warned.push((subject, share));
             continue;
         }
-        // A share of nothing would fix the subject in this ring, where farther vouches no longer count.
+        // Skip zero shares: one would pin the subject to this ring, so vouches from farther rings would not count.
         if let Some(one) = named.get_mut(&subject).filter(|_| share.adds > 0.0) {
             if one.ring.is_none() {
                 one.ring = Some(step);
@@ -231,7 +231,7 @@ fn form_ring(
             one.shares.push(share);
         }
     }
-    // A warning takes from whom this ring reached, and brings nobody in.
+    // A warning only lowers the standing of members of this ring; it never adds a member to the ring.
     for (subject, share) in warned {
         if let Some(one) = named.get_mut(&subject)
             && one.ring == Some(step)

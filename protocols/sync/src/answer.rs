@@ -1,5 +1,4 @@
-//! The side that is asked. It keeps nothing between requests and does a bounded amount of work for
-//! each.
+//! The responding side. It keeps no state between requests and does a bounded amount of work for each.
 
 use std::collections::BTreeSet;
 
@@ -14,11 +13,10 @@ use crate::{
     },
 };
 
-/// Messages looked at for one request; the span that goes beyond is the last one answered.
+/// Maximum number of messages scanned per request. The span that crosses this limit is the last one answered.
 const MAX_LOOKED_AT: usize = 65_536;
 
-/// Answers a request. `read` gives the bytes of a message in the log; what it does not have is left
-/// out.
+/// Answers a request. `read` returns the bytes of a message in the log; messages it cannot find are omitted.
 pub fn answer(
     index: &Index,
     request: &Request,
@@ -46,8 +44,8 @@ fn compare(index: &Index, to: u64, horizon: u64, has: &[Summary]) -> Response {
             .max(horizon)
             .saturating_add(1);
         let ours = index.fingerprint(author, from..to);
-        // Where their floor is below ours, theirs covers more than ours can: they look for
-        // themselves whether that is all the difference.
+        // If the peer's floor is below ours, its fingerprint covers a longer range than ours can. The peer
+        // checks for itself whether that is the only difference.
         if ours.count > 0 && Some(ours) != theirs {
             parts.push(Part {
                 span: Span {
@@ -95,7 +93,7 @@ fn expand(index: &Index, spans: &[Span]) -> Response {
             if listed > 0 && stamps.len() > MAX_LISTED_TOTAL - listed {
                 break; // it is asked for again
             }
-            // One moment cannot be split: as much of it as fits.
+            // Messages with the same timestamp cannot be split: list as many as fit.
             let count = stamps.len().min(MAX_LISTED_TOTAL);
             listed += count;
             parts.push(Part {
@@ -109,7 +107,7 @@ fn expand(index: &Index, spans: &[Span]) -> Response {
     Response::Parts { parts }
 }
 
-/// Splits a span where its messages are, so that parts hold about equally many.
+/// Splits a span into parts that hold about the same number of messages.
 fn split(index: &Index, span: &Span, stamps: &[Stamp], parts: &mut Vec<Part>) {
     let mut from = span.from;
     for n in 1..=PARTS {
@@ -119,7 +117,7 @@ fn split(index: &Index, span: &Span, stamps: &[Stamp], parts: &mut Vec<Part>) {
                 .get(stamps.len() * n / PARTS)
                 .map_or(span.to, |stamp| stamp.at),
         };
-        // A moment that holds many messages becomes a part of its own: parts must get smaller.
+        // A timestamp shared by many messages gets a part of its own, so that parts always get smaller.
         let to = match to <= from && from == span.from {
             true => from + 1,
             false => to,

@@ -1,4 +1,4 @@
-//! What is in the log.
+//! The index of the messages in the log.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map::Entry};
 use std::ops::Range;
@@ -7,26 +7,26 @@ use pagi_messages::Did;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// Refused messages remembered.
+/// Maximum number of refused messages to remember.
 const MAX_REFUSED: usize = 1024;
 
-/// What a message is known by: the first half of the SHA-256 of its bytes.
+/// A message's id: the first half of the SHA-256 of its bytes.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(transparent)]
 pub struct Id(#[serde(with = "serde_bytes")] pub [u8; 16]);
 
-/// A message's place among its author's: by its own timestamp, milliseconds since 1970, then by id.
+/// A message's sort key among its author's messages: its timestamp (milliseconds since 1970), then its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Stamp {
     /// When the author says it was sent.
     pub at: u64,
-    /// What it is known by.
+    /// The message's id.
     pub id: Id,
 }
 
-/// The stamp of a message of that time.
+/// The stamp of a message with the timestamp `at`.
 #[must_use]
 pub fn stamp(at: u64, bytes: &[u8]) -> Stamp {
     let mut id = [0; 16];
@@ -37,13 +37,12 @@ pub fn stamp(at: u64, bytes: &[u8]) -> Stamp {
 /// A message's place in the log.
 pub type Key = (Did, Stamp);
 
-/// A set of messages in a nutshell.
+/// A compact digest of a set of messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprint {
-    /// How many.
+    /// The number of messages.
     pub count: u32,
-    /// The ids, combined by exclusive or. An author who makes messages whose ids cancel out hides
-    /// but messages of its own.
+    /// The XOR of the ids. An author who crafts messages whose ids cancel out can only hide its own messages.
     pub ids: Id,
 }
 
@@ -68,13 +67,13 @@ impl Fingerprint {
 /// Bounds of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Messages of one author.
+    /// Maximum number of messages per author.
     pub messages_per_author: usize,
-    /// Bytes of one author's messages.
+    /// Maximum bytes of messages per author.
     pub bytes_per_author: u64,
-    /// Authors.
+    /// Maximum number of authors.
     pub authors: usize,
-    /// Bytes of all messages.
+    /// Maximum bytes of all messages.
     pub bytes: u64,
     /// How old a message may be, in milliseconds; older ones are neither kept nor taken.
     pub max_age_ms: u64,
@@ -99,18 +98,18 @@ impl Default for Limits {
 /// What became of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is in; the caller stores it, and then removes these from its store in the same breath.
+    /// The message was added. The caller stores it and then, in the same operation, deletes the evicted ones.
     Added {
-        /// What had to go for it; where it was the oldest itself, it is among them.
+        /// The messages evicted to make room. Includes the new message if it was the oldest.
         evicted: Vec<Key>,
     },
-    /// It was there.
+    /// The message was already in the log.
     Known,
-    /// It is too old, or older than what had to go of its author before.
+    /// The message is too old, or not newer than the messages of its author that were already evicted.
     Old,
     /// Its timestamp lies too far ahead.
     Ahead,
-    /// There is no room for it: it is too large, or its author is new and there are too many.
+    /// There is no room: the message is too large, or its author is new and the author limit is reached.
     NoRoom,
 }
 
@@ -120,13 +119,13 @@ pub(crate) struct Author {
     pub(crate) sizes: BTreeMap<Stamp, u32>,
     pub(crate) all: Fingerprint,
     bytes: u64,
-    /// Nothing of this time or earlier is wanted any more.
+    /// Messages with this timestamp or an earlier one are no longer accepted.
     pub(crate) floor: u64,
-    /// The how-manieth author it is: the latest has to go first when there are too many.
+    /// The order in which the author was added. The newest author is evicted first when there are too many.
     joined: u64,
 }
 
-/// What is in the log; see the module documentation.
+/// The index of the messages in the log; see the module documentation.
 #[derive(Clone, Debug)]
 pub struct Index {
     pub(crate) limits: Limits,
@@ -207,7 +206,7 @@ impl Index {
         now.saturating_sub(self.limits.max_age_ms)
     }
 
-    /// How much of one author's share of the log is taken, between 0 and 1.
+    /// The fraction of an author's quota that is in use, from 0 to 1.
     #[must_use]
     pub fn fill(&self, author: &Did) -> f64 {
         self.authors.get(author).map_or(0.0, |author| {
@@ -216,14 +215,14 @@ impl Index {
         })
     }
 
-    /// The oldest message of an author, by its time.
+    /// The timestamp of an author's oldest message.
     #[must_use]
     pub fn oldest(&self, author: &Did) -> Option<u64> {
         let author = self.authors.get(author)?;
         author.sizes.keys().next().map(|stamp| stamp.at)
     }
 
-    /// Takes a message of `size` bytes in.
+    /// Adds a message of `size` bytes.
     pub fn insert(&mut self, author: &Did, stamp: Stamp, size: usize, now: u64) -> Outcome {
         if let Some(untimely) = self.timely(stamp.at, now) {
             return untimely;
@@ -243,7 +242,7 @@ impl Index {
         }
         let mut evicted = Vec::new();
         if !self.authors.contains_key(author) && self.authors.len() >= limits.authors {
-            // Otherwise who came first stays: a crowd of new authors pushes nobody out.
+            // Existing authors take priority, so a flood of new authors cannot evict them.
             if !self.make_room(author, &mut evicted) {
                 return Outcome::NoRoom;
             }
@@ -255,7 +254,7 @@ impl Index {
             }
         }
         while self.bytes > limits.bytes {
-            // Strangers first; this node's own messages are nobody's to push out.
+            // Evict from authors that are not vouched for first. This node's own messages are exempt.
             let others = self.authors.iter().filter(|(did, author)| {
                 self.own.as_ref() != Some(*did) && !author.sizes.is_empty()
             });
@@ -271,8 +270,8 @@ impl Index {
         Outcome::Added { evicted }
     }
 
-    /// Makes room for a new author: one that has nothing here goes; if there is none, whoever is
-    /// vouched for takes the place of the one that joined last and is not.
+    /// Makes room for a new author by removing an author without messages. If there is none, a newcomer that
+    /// is vouched for replaces the most recently added author that is not.
     fn make_room(&mut self, newcomer: &Did, evicted: &mut Vec<Key>) -> bool {
         let idle = self
             .authors
@@ -296,17 +295,17 @@ impl Index {
         true
     }
 
-    /// Says who this node is: what it wrote itself goes for its own quota only.
+    /// Sets this node's DID. Its own messages are evicted only when they exceed its own quota.
     pub fn keep_own(&mut self, own: Did) {
         self.own = Some(own);
     }
 
-    /// Says which authors find room before strangers: this node, and those it is connected with.
+    /// Sets the authors that take priority when space is short: this node and its connected peers.
     pub fn vouch(&mut self, authors: impl IntoIterator<Item = Did>) {
         self.vouched = authors.into_iter().collect();
     }
 
-    /// Remembers for a while that a message was judged and is not wanted.
+    /// Remembers for a while that a message was rejected, so that it is not fetched again.
     pub fn refuse(&mut self, author: Did, stamp: Stamp) {
         if self.refused.len() >= MAX_REFUSED {
             self.refused.pop_front();
@@ -314,14 +313,14 @@ impl Index {
         self.refused.push_back((author, stamp));
     }
 
-    /// Puts in what is in the caller's store already, at a start.
+    /// At startup: adds a message that is already in the caller's store.
     pub fn restore(&mut self, author: Did, stamp: Stamp, size: u32) {
         if !self.contains(&author, &stamp) {
             self.add(author, stamp, size);
         }
     }
 
-    /// Tells that everything of an author up to `floor` was evicted once, at a start.
+    /// At startup: records that an author's messages up to `floor` were evicted earlier.
     pub fn restore_floor(&mut self, author: Did, floor: u64) {
         let author = self.author(author);
         author.floor = author.floor.max(floor);
@@ -366,7 +365,7 @@ impl Index {
             return false;
         };
         author.floor = author.floor.max(oldest.at);
-        // All of one moment go together: the floor cannot tell them apart.
+        // Messages with the same timestamp are evicted together: the floor cannot tell them apart.
         let moment: Vec<Stamp> = author
             .sizes
             .keys()
@@ -392,7 +391,8 @@ impl Index {
         }
     }
 
-    /// Takes out what is too old at `now`, and forgets authors of whom nothing is left.
+    /// Removes the messages that are too old at `now`, and the authors that have no messages left and whose
+    /// floor has expired.
     pub fn expire(&mut self, now: u64) -> Vec<Key> {
         let horizon = self.horizon(now);
         let mut expired = Vec::new();
@@ -408,13 +408,13 @@ impl Index {
         expired
     }
 
-    /// Up to which time everything of an author was evicted; 0 for nothing.
+    /// The time up to which all of an author's messages were evicted; 0 if none were.
     #[must_use]
     pub fn floor(&self, author: &Did) -> u64 {
         self.authors.get(author).map_or(0, |author| author.floor)
     }
 
-    /// The messages of an author within a time range, in a nutshell.
+    /// The fingerprint of an author's messages within a time range.
     #[must_use]
     pub fn fingerprint(&self, author: &Did, times: Range<u64>) -> Fingerprint {
         let Some(author) = self.authors.get(author) else {
@@ -461,7 +461,7 @@ impl Author {
             at,
             id: Id::default(),
         };
-        // An empty or turned-round range, which a peer may ask for, holds nothing.
+        // A peer may ask for an empty or reversed range; it contains no messages.
         let end = times.end.max(times.start);
         self.sizes
             .range(first(times.start)..first(end))

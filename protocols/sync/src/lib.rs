@@ -1,18 +1,18 @@
-//! How a node that was away, or that gossip failed, catches up on coordination messages.
+//! How a node catches up on coordination messages that it missed while offline or that gossip lost.
 //!
-//! Every node keeps a bounded log of the signed messages that matter. The log is ordered by author and
-//! then by [`Stamp`] (timestamp, then content), so two nodes find what one of them lacks by comparing
-//! fingerprints of ranges: first of all that each author said, then of ever smaller parts where they
-//! differ. Only what is missing is transferred. A node asks for itself; it is never sent anything it
-//! did not ask for. Sans-IO: no clock, no socket, no disk.
+//! Every node keeps a bounded log of the signed messages that matter. The log is ordered by author and then
+//! by [`Stamp`] (timestamp, then content), so two nodes find what one of them lacks by comparing fingerprints
+//! of ranges: first of all of an author's messages, then of ever smaller parts where they differ. Only what
+//! is missing is transferred. Sync is pull-only: a node is never sent anything it did not request. Sans-IO:
+//! no clock, no socket, no disk.
 //!
-//! - [`index`]: what is in the log, its quotas, and what has to go for the sake of others;
+//! - [`index`]: what is in the log, its quotas, and eviction;
 //! - [`wire`]: the requests and responses;
-//! - [`answer`]: the side that is asked; it keeps nothing between requests;
-//! - [`session`]: the side that asks: one session with one peer, until nothing is missing.
+//! - [`answer`]: the responding side; it keeps no state between requests;
+//! - [`session`]: the requesting side: one session with one peer, until nothing is missing.
 //!
-//! The log itself, the bytes, is the caller's: [`index::Index`] says what to put in and what to take
-//! out. A message that arrives is for the caller to judge before [`index::Index::insert`].
+//! The caller stores the message bytes; [`index::Index`] tells it what to add and what to remove. The caller
+//! must validate a received message before [`index::Index::insert`].
 
 pub mod answer;
 pub mod index;

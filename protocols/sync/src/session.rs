@@ -1,4 +1,4 @@
-//! The side that asks: one session with one peer.
+//! The requesting side: one session with one peer.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,22 +12,23 @@ use crate::{
     },
 };
 
-/// Questions of one session. What is missing then is left to the next one.
+/// Maximum number of requests per session. Anything still missing is left to the next session.
 const MAX_QUESTIONS: u32 = 1024;
-/// A peer that gave nothing for so long, or that takes longer in all, is left for another time:
-/// answers that come just in time and bring next to nothing would keep all others waiting.
+/// Maximum time without receiving a requested message, in milliseconds; then the session ends. A peer that
+/// answers just in time but delivers almost nothing would otherwise keep all other peers waiting.
 const GAIN_MS: u64 = 60_000;
+/// Maximum duration of a session, in milliseconds.
 const LONGEST_MS: u64 = 600_000;
-/// Spans waiting to be looked into.
+/// Maximum number of spans queued for expansion.
 const MAX_WAITING: usize = 4096;
 
-/// What a peer did that no honest one does.
+/// A protocol violation that an honest peer never commits.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
-    /// The answer is not one to the question.
+    /// The response does not match the request.
     #[error("the answer does not fit the question")]
     Misfit,
-    /// The answer speaks of something that was not asked about.
+    /// The response contains something that was not requested.
     #[error("the answer is about something else than asked")]
     Unasked,
 }
@@ -36,7 +37,7 @@ pub enum Fault {
 enum Asked {
     Compare,
     Expand(Vec<Span>),
-    /// How many of those asked for have not come.
+    /// The requested messages that have not arrived yet.
     Fetch(BTreeSet<(Did, Stamp)>),
 }
 
@@ -46,9 +47,9 @@ enum Asked {
 pub struct Session {
     to: u64,
     done: u64,
-    /// When the first question was asked.
+    /// When the first request was sent.
     began: Option<u64>,
-    /// When a message that was asked for came last.
+    /// When a requested message last arrived.
     gained: u64,
     gains: bool,
     slow: bool,
@@ -56,7 +57,7 @@ pub struct Session {
     spans: VecDeque<Span>,
     missing: BTreeSet<(Did, Stamp)>,
     asked: Option<Asked>,
-    /// Whether something had to be left for another time.
+    /// Whether some work was left to a later session.
     cut: bool,
 }
 
@@ -80,7 +81,7 @@ impl Session {
         }
     }
 
-    /// The next question at `now`; `None` when there is none left.
+    /// The next request at `now`; `None` when there is none left.
     pub fn next(&mut self, index: &Index, now: u64) -> Option<Request> {
         self.questions += 1;
         if self.questions > MAX_QUESTIONS {
@@ -101,7 +102,7 @@ impl Session {
             (self.slow, self.cut) = (true, true);
             return None;
         }
-        // What is known to be missing first: it need not be remembered any longer then.
+        // Fetch the messages known to be missing first, so that they need not be tracked any longer.
         self.missing
             .retain(|(author, stamp)| index.wants(author, stamp, now));
         let enough = self.missing.len() >= MAX_FETCHED || self.spans.is_empty();
@@ -159,8 +160,8 @@ impl Session {
         request
     }
 
-    /// Takes an answer and gives the messages in it. Each is for the caller to read and judge; what
-    /// it says of author and time is confirmed with [`Session::came`].
+    /// Handles a response and returns the messages in it. The caller decodes and validates each message, and
+    /// confirms its author and stamp with [`Session::came`].
     ///
     /// # Errors
     /// [`Fault`]; the session is over then.
@@ -187,7 +188,7 @@ impl Session {
                     return Err(Fault::Unasked);
                 }
                 if messages.is_empty() {
-                    // It has none of them any more: they are gone, for this session.
+                    // The peer no longer has any of these messages: skip them in this session.
                     return Ok(Vec::new());
                 }
                 self.asked = Some(Asked::Fetch(batch));
@@ -197,7 +198,7 @@ impl Session {
         }
     }
 
-    /// Confirms a message that [`Session::response`] gave, by what it says of itself.
+    /// Confirms a message returned by [`Session::response`], using the author and stamp from the message itself.
     ///
     /// # Errors
     /// [`Fault::Unasked`] where it was not asked for.
@@ -210,7 +211,7 @@ impl Session {
         expected.then_some(()).ok_or(Fault::Unasked)
     }
 
-    /// All messages of the answer are judged: those asked for that did not come are asked for again.
+    /// Call this after validating all messages of a response. Requested messages that did not arrive are requeued.
     pub fn judged(&mut self) {
         if let Some(Asked::Fetch(batch)) = self.asked.take() {
             self.missing.extend(batch);
@@ -245,13 +246,13 @@ impl Session {
             }
         }
         if answered > 0 {
-            // What comes after the last part may not have found room in the answer.
+            // The spans after the last answered one may not have fitted into the response.
             self.spans.extend(spans[answered..].iter().cloned());
         }
         Ok(())
     }
 
-    /// Looks into a span unless it holds the same here.
+    /// Queues a span for expansion, unless the local log has the same messages in it.
     fn consider(&mut self, index: &Index, mut span: Span, theirs: Fingerprint) {
         if theirs.count == 0 {
             return;
@@ -270,13 +271,13 @@ impl Session {
         self.spans.push_back(span);
     }
 
-    /// After the end: whether it ended because the peer took too long.
+    /// Whether the finished session ended because the peer was too slow.
     #[must_use]
     pub fn was_slow(&self) -> bool {
         self.slow
     }
 
-    /// After the end: the time up to which this node now has all that the peer had, if so.
+    /// The time up to which this node now has all of the peer's messages; `None` if the session is incomplete.
     #[must_use]
     pub fn complete(&self) -> Option<u64> {
         let through = self.began.is_some()

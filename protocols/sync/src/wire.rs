@@ -1,4 +1,4 @@
-//! What is asked and answered, as DAG-CBOR. Whoever reads it knows nothing of the sender's honesty.
+//! Requests and responses, encoded as DAG-CBOR. Their content is untrusted.
 
 use pagi_messages::{
     Did,
@@ -11,66 +11,67 @@ use crate::index::{Fingerprint, Id, Stamp};
 
 /// Largest request or response, in bytes.
 pub const MAX_BYTES: usize = 1024 * 1024;
-/// Authors in one summary.
+/// Maximum number of author summaries in one request.
 pub const MAX_AUTHORS: usize = 1024;
-/// Ranges in one request.
+/// Maximum number of ranges in one request.
 pub const MAX_RANGES: usize = 64;
-/// Messages in one range up to which they are listed rather than split.
+/// A range with at most this many messages is listed; a larger one is split.
 pub const MAX_LISTED: usize = 512;
-/// Messages listed in one response.
+/// Maximum number of messages listed in one response.
 pub const MAX_LISTED_TOTAL: usize = 8192;
-/// Parts a range is split into.
+/// Number of parts a range is split into.
 pub const PARTS: usize = 16;
-/// Messages asked for at once.
+/// Maximum number of messages fetched in one request.
 pub const MAX_FETCHED: usize = 2048;
-/// Bytes of messages in one response.
+/// Maximum bytes of messages in one response.
 pub const MAX_FETCHED_BYTES: usize = 768 * 1024;
 
-/// What the asking node has of one author.
+/// A summary of one author's messages on the requesting node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// Whose messages.
     pub author: Did,
-    /// It wants nothing of this time or earlier.
+    /// The requesting node wants no messages with this timestamp or an earlier one.
     pub floor: u64,
-    /// What it has after that.
+    /// The fingerprint of its messages after `floor`.
     pub has: Fingerprint,
 }
 
-/// Messages of one author from one time on and before another, in milliseconds since 1970.
+/// A time range of one author's messages, in milliseconds since 1970.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Span {
     /// Whose messages.
     pub author: Did,
-    /// From this time on,
+    /// The start, inclusive.
     pub from: u64,
-    /// before this time.
+    /// The end, exclusive.
     pub to: u64,
 }
 
-/// A question.
+/// A request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub enum Request {
-    /// Where do we differ?
+    /// Asks where the two logs differ.
     Compare {
-        /// Before this time. What is younger may still be on its way by gossip.
+        /// Compare only messages before this time. Newer ones may still arrive by gossip.
         to: u64,
-        /// The asking node wants nothing of this time or earlier, whoever wrote it.
+        /// The requesting node wants no messages with this timestamp or an earlier one, from any author.
         horizon: u64,
-        /// Up to this time it had everything of the asked one when it last was through.
+        /// The time up to which the requesting node had all of the responder's messages after its last
+        /// complete session.
         done: u64,
-        /// What it has. Of authors that are not here it has nothing.
+        /// The requesting node's messages, per author. It has none from authors that are not listed.
         has: Vec<Summary>,
     },
-    /// What is there in these?
+    /// Asks what these spans contain.
     Expand {
-        /// Parts of what differed.
+        /// Spans whose fingerprints differed.
         spans: Vec<Span>,
     },
-    /// Send these.
+    /// Asks for these messages.
     Fetch {
-        /// By author.
+        /// The messages, grouped by author.
         wanted: Vec<Wanted>,
     },
 }
@@ -78,38 +79,38 @@ pub enum Request {
 /// Messages of one author.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wanted {
-    /// Whose.
+    /// The author.
     pub author: Did,
-    /// Which.
+    /// The stamps of the messages.
     pub stamps: Vec<Stamp>,
 }
 
 /// What the answering node has in one span.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// Where.
+    /// The span.
     pub span: Span,
-    /// What.
+    /// The messages in the span.
     pub has: Holding,
 }
 
-/// Messages in a nutshell, or one by one.
+/// A set of messages, as a fingerprint or as a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Holding {
-    /// In a nutshell.
+    /// The fingerprint.
     Print(Fingerprint),
-    /// One by one: when, and which.
+    /// The timestamp and id of each message.
     Listed(Vec<(u64, Id)>),
 }
 
-/// An answer.
+/// A response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "snake_case")]
 pub enum Response {
-    /// To [`Request::Compare`] and [`Request::Expand`]: what is there.
+    /// Answers [`Request::Compare`] and [`Request::Expand`] with what the responder has.
     Parts {
-        /// Where there is something; what is left out holds nothing, or is the same.
+        /// The spans that contain messages. Omitted spans are empty, or the same on both sides.
         parts: Vec<Part>,
     },
     /// To [`Request::Fetch`]: the messages as they were signed. Those that are gone are left out.
@@ -119,7 +120,7 @@ pub enum Response {
     },
 }
 
-/// The bytes of a question or an answer.
+/// Encodes a request or a response.
 ///
 /// # Errors
 /// [`ContentError::Encode`].
@@ -127,7 +128,7 @@ pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, ContentError> {
     to_dag_cbor(value)
 }
 
-/// Reads a question.
+/// Decodes a request.
 ///
 /// # Errors
 /// [`ContentError::Decode`].
@@ -135,7 +136,7 @@ pub fn request(bytes: &[u8]) -> Result<Request, ContentError> {
     from_dag_cbor(bytes)
 }
 
-/// Reads an answer.
+/// Decodes a response.
 ///
 /// # Errors
 /// [`ContentError::Decode`].

@@ -12,9 +12,9 @@ pub struct Candidate<'a> {
     pub did: &'a Did,
     /// How many attempts at this task it already had.
     pub tries: u32,
-    /// How well its capabilities fit, in percent; its own word.
+    /// How well its capabilities fit, in percent; self-reported.
     pub score: u8,
-    /// How busy it is, in percent; its own word.
+    /// How busy it is, in percent; self-reported.
     pub load: u8,
     /// Its reputation; more is better.
     pub reputation: u32,

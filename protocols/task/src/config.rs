@@ -1,4 +1,4 @@
-//! How long, how many, how often: the settings of task work.
+//! The timeouts and limits of the task protocol.
 
 use pagi_messages::wire::{MAX_CLOCK_SKEW_MS, MAX_MESSAGE_AGE_MS};
 use serde::{Deserialize, Serialize};
@@ -11,26 +11,26 @@ pub struct Config {
     pub window_ms: u64,
     /// How soon a broadcast without offers is repeated; doubles up to `broadcast_max_ms`.
     pub broadcast_ms: u64,
-    /// How seldom a broadcast is repeated at last.
+    /// The longest interval between repeats of a broadcast.
     pub broadcast_max_ms: u64,
     /// How soon an assignment that the worker has not confirmed is repeated.
     pub assign_retry_ms: u64,
     /// How long an asker waits for a silent worker.
     pub lease_ms: u64,
-    /// How often a worker says that it is at it.
+    /// How often a worker sends a keep-alive.
     pub keepalive_ms: u64,
     /// How soon a result that is not acknowledged is repeated; doubles up to `result_retry_max_ms`.
     pub result_retry_ms: u64,
-    /// How seldom such a result is repeated at last.
+    /// The longest interval between resends of an unacknowledged result.
     pub result_retry_max_ms: u64,
-    /// How long after the deadline, or after a start behind it, the asker waits for a result before
-    /// the task fails.
+    /// How long the asker waits for a result before the task fails, counted from the deadline or from a
+    /// restart after the deadline.
     pub grace_ms: u64,
-    /// How long after the deadline a worker keeps a result for an asker that is away, and the asker
-    /// takes it: a computer may be off for days. Past the deadline such results, the oldest first, make
-    /// room for other work where `max_worked` or `max_worked_per_asker` are reached.
+    /// How long after the deadline a worker keeps a result for an offline asker, and the asker still accepts
+    /// it: a computer may be off for days. Past the deadline such results are evicted, oldest first, when
+    /// `max_worked` or `max_worked_per_asker` is reached.
     pub keep_ms: u64,
-    /// How long an offer stands.
+    /// How long an offer is valid.
     pub offer_ttl_ms: u64,
     /// How long after a failed attempt the asker waits for another node to offer itself.
     pub reoffer_ms: u64,
@@ -40,29 +40,29 @@ pub struct Config {
     pub max_skew_ms: u64,
     /// How old a broadcast or an offer may be.
     pub max_age_ms: u64,
-    /// Most attempts of a task.
+    /// Maximum number of attempts per task.
     pub max_attempts: u32,
-    /// How often a worker begins the same attempt, if it crashes over it.
+    /// Maximum number of times a worker starts the same attempt, counting restarts after a crash.
     pub max_starts: u32,
-    /// Most own tasks that are open at a time.
+    /// Maximum number of this node's own tasks that are open at a time.
     pub max_open: usize,
-    /// Most own tasks that are kept, the ended ones included.
+    /// Maximum number of this node's own tasks that are stored, including finished ones.
     pub max_asked: usize,
-    /// Most offers kept for one task.
+    /// Maximum number of offers kept per task.
     pub max_offers: usize,
-    /// Most tasks of others that run here at a time.
+    /// Maximum number of other nodes' tasks that run here at a time.
     pub max_running: usize,
-    /// Most tasks of others that are kept, the ended ones included.
+    /// Maximum number of other nodes' tasks that are stored, including finished ones.
     pub max_worked: usize,
-    /// Most tasks of one asker that are kept, the ended ones included.
+    /// Maximum number of tasks stored per asker, including finished ones.
     pub max_worked_per_asker: usize,
-    /// Most offers of this node that stand at a time.
+    /// Maximum number of offers this node has open at a time.
     pub max_standing: usize,
-    /// Most offers to one asker that stand at a time.
+    /// Maximum number of offers this node has open per asker.
     pub max_standing_per_asker: usize,
     /// This node offers nothing while its load is above this, in percent.
     pub max_load: u8,
-    /// Most nodes whose reputation is kept.
+    /// Maximum number of peers whose reputation is kept.
     pub max_peers: usize,
 }
 

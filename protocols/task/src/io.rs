@@ -29,21 +29,21 @@ pub enum Input {
     Tick,
     /// The user has a task for the swarm.
     LocalTask(TaskSpec),
-    /// The user takes a task back.
+    /// The user cancels a task.
     LocalCancel(TaskId),
     /// A message arrived from another node.
     Message(Box<Verified<TaskMessage>>),
-    /// What this node can do, or that it takes no work: it takes none until it is told.
+    /// What this node can do; `None` means it takes no work. It takes none before the first such input.
     Capabilities(Option<LocalCapabilities>),
     /// How busy this node is, in percent; 100 is the most.
     Load(u8),
-    /// How far the work of an [`Output::Start`] is.
+    /// Progress of the work begun by an [`Output::Start`].
     LocalProgress {
         /// The task.
         task: TaskKey,
         /// In percent.
         percent: u8,
-        /// What is being done; cut where it is too long.
+        /// What is being done; truncated if too long.
         note: String,
     },
     /// The work of an [`Output::Start`] ended.
@@ -55,7 +55,7 @@ pub enum Input {
         /// How it ended.
         outcome: Outcome,
     },
-    /// A node was heard of. Repeat it as often as that happens: what waits for it is sent again.
+    /// A peer showed activity. Send this input every time that happens: messages pending for the peer are resent.
     Peer {
         /// The node.
         did: Did,
@@ -69,7 +69,7 @@ pub enum Input {
 pub enum Recipient {
     /// Every node of the swarm.
     Everyone,
-    /// This node alone; nobody else should be able to read it.
+    /// Only the given node; nobody else should be able to read the message.
     Only(Did),
 }
 
@@ -78,18 +78,18 @@ pub enum Recipient {
 pub enum Output {
     /// Store this. It must be durable before any later output is carried out.
     Persist(Change),
-    /// Sign this as this node and send it.
+    /// Sign this with this node's key and send it.
     Send {
         /// To whom.
         to: Recipient,
         /// What.
         message: TaskMessage,
     },
-    /// Begin to work on another's task, and answer with [`Input::LocalResult`].
+    /// Start working on another node's task, and answer with [`Input::LocalResult`].
     Start {
         /// The task.
         task: TaskKey,
-        /// The attempt; belongs into the answer.
+        /// The attempt; pass it back in the answer.
         attempt: u32,
         /// The twin that works.
         twin: Did,
@@ -100,7 +100,7 @@ pub enum Output {
         /// When the result is no longer wanted, in milliseconds since the Unix epoch.
         deadline_ms: u64,
     },
-    /// Stop working on another's task; no answer is wanted.
+    /// Stop working on another node's task; no answer is expected.
     Abort {
         /// The task.
         task: TaskKey,
@@ -109,7 +109,7 @@ pub enum Output {
         /// Why.
         reason: AbortReason,
     },
-    /// What became of this node's work for another. [`Verdict::Accepted`] alone makes it this node's.
+    /// The verdict on this node's work for another node. Only [`Verdict::Accepted`] credits the task to this node.
     Settled {
         /// The task.
         task: TaskKey,
@@ -118,7 +118,7 @@ pub enum Output {
         /// What became of it.
         verdict: Verdict,
     },
-    /// A worker was given an own task.
+    /// One of this node's tasks was assigned to a worker.
     Assigned {
         /// The task.
         id: TaskId,
@@ -129,7 +129,7 @@ pub enum Output {
         /// The attempt.
         attempt: u32,
     },
-    /// A worker of an own task says how far it is.
+    /// The worker of one of this node's tasks reports progress.
     Progress {
         /// The task.
         id: TaskId,
@@ -137,10 +137,10 @@ pub enum Output {
         worker: Did,
         /// In percent.
         percent: u8,
-        /// What it does.
+        /// What the worker is doing.
         note: String,
     },
-    /// An own task is done. Said again, with the same words, after a restart.
+    /// One of this node's tasks is done. Emitted again, unchanged, after a restart.
     Done {
         /// The task.
         id: TaskId,
@@ -153,7 +153,7 @@ pub enum Output {
         /// The output.
         output: String,
     },
-    /// An own task is over without a result. Said again, with the same words, after a restart. After
+    /// One of this node's tasks ended without a result. Emitted again, unchanged, after a restart. After
     /// [`FailReason::Deadline`] there may still be an [`Output::Done`].
     Failed {
         /// The task.
@@ -161,15 +161,14 @@ pub enum Output {
         /// Why.
         reason: FailReason,
     },
-    /// A task of the user was not taken on; a task of the same id is untouched by this.
+    /// A task from the user was rejected. An existing task with the same id is not affected.
     Rejected {
         /// The task.
         id: TaskId,
         /// Why.
         reason: Refusal,
     },
-    /// A message was not acted on: for the log, and to score its author where
-    /// [`Refusal::is_misbehaviour`].
+    /// A message was ignored. Log this, and penalise the author if [`Refusal::is_misbehaviour`].
     Refused {
         /// Who signed it.
         author: Did,
@@ -182,13 +181,13 @@ pub enum Output {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AbortReason {
-    /// The asker does not want it any more, or gave it to another.
+    /// The asker cancelled the task or reassigned it.
     Cancelled,
     /// The deadline has passed.
     Deadline,
 }
 
-/// Why an own task is over without a result.
+/// Why one of this node's tasks ended without a result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(tag = "reason", rename_all = "snake_case")]
 pub enum FailReason {
@@ -198,15 +197,15 @@ pub enum FailReason {
     /// No result came in time.
     #[error("no result came by the deadline")]
     Deadline,
-    /// As many attempts as there may be failed.
+    /// The attempts failed, and no further one is made.
     #[error("{} failed: {last}", tries(.attempts))]
     Attempts {
-        /// How many.
+        /// The number of failed attempts.
         attempts: u32,
-        /// What the last worker said.
+        /// Why the last attempt failed.
         last: String,
     },
-    /// The user took it back.
+    /// The user cancelled the task.
     #[error("it was taken back")]
     Cancelled,
 }
@@ -221,7 +220,7 @@ fn tries(attempts: &u32) -> String {
 /// Why a message or a task was not acted on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// A part is larger than it may be.
+    /// A field exceeds its size limit.
     #[error("the {0} is too large")]
     TooLarge(&'static str),
     /// A number is beyond its range.
@@ -236,13 +235,13 @@ pub enum Refusal {
     /// It is meant for another node.
     #[error("it is for another node")]
     NotForMe,
-    /// The author speaks of an attempt it was never given.
+    /// The author refers to an attempt it was never assigned.
     #[error("the author was not given attempt {0}")]
     NotAssigned(u32),
     /// An offer for a task that is not open here.
     #[error("no such task is open")]
     NotOpen,
-    /// The user gave the id to a task before.
+    /// A task with this id already exists.
     #[error("there is a task of this id already")]
     Duplicate,
     /// Too many tasks are open.
@@ -251,7 +250,8 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Whether an honest, working node never causes this. The others come from timing and repeats.
+    /// Whether this refusal is one that an honest, working node never causes. The other refusals come from
+    /// timing and duplicate messages.
     #[must_use]
     pub fn is_misbehaviour(&self) -> bool {
         matches!(

@@ -1,6 +1,6 @@
 //! The task machine: both roles, their clock and the dispatch between them.
 //!
-//! [`asker`] and [`asked`] seek workers for own tasks, [`workshop`] works on those of others.
+//! [`asker`] and [`asked`] find workers for this node's tasks; [`workshop`] works on other nodes' tasks.
 
 mod asked;
 mod asker;
@@ -19,13 +19,13 @@ use crate::{
 use asker::Asker;
 use workshop::Workshop;
 
-/// The machine wants to be looked at this often, in milliseconds, even if nothing is due: deadlines
-/// are wall clock times, and that clock may be set.
+/// Maximum time between ticks, in milliseconds, even if nothing is due. Deadlines are wall clock times, and
+/// the wall clock may be adjusted.
 const LONGEST_SLEEP_MS: u64 = 60_000;
 
 type Outputs = Vec<Output>;
 
-/// What both roles need to know of the moment.
+/// The context that both roles need to handle an input.
 struct Moment<'a> {
     config: &'a Config,
     me: &'a Did,
@@ -64,8 +64,8 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// A machine for the node `me`, from what it persisted (or the default). `now_ms` is the first
-    /// reading of the clock. Its first [`handle`](Self::handle) takes up what was open.
+    /// A machine for the node `me`, from what it persisted (or the default). `now_ms` is the first reading of
+    /// the clock. The first call of [`handle`](Self::handle) resumes unfinished tasks.
     #[must_use]
     pub fn new(config: Config, me: Did, durable: Durable, now_ms: u64) -> Self {
         let config = config.sanitised();
@@ -80,13 +80,13 @@ impl Machine {
         }
     }
 
-    /// Takes one input at `now_ms` and says what to do, in order.
+    /// Handles one input at `now_ms` and returns the actions to carry out, in order.
     pub fn handle(&mut self, input: Input, now_ms: u64) -> Vec<Output> {
         if now_ms.saturating_sub(self.clock.wall()) > 2 * LONGEST_SLEEP_MS {
-            // The computer slept: what came to its deadline meanwhile has its grace from now on.
+            // The computer slept: for deadlines that passed meanwhile, the grace period starts now.
             self.started = now_ms;
         }
-        // Nobody was heard before a tick that is so late: the computer slept, or was too busy.
+        // A tick this late means that no messages were received: the computer slept or was overloaded.
         let deaf = now_ms.saturating_sub(self.next_tick_ms()) > self.config.lease_ms / 3;
         self.clock.advance(now_ms);
         let at = Moment {
@@ -173,8 +173,8 @@ impl Machine {
         }
     }
 
-    /// When to call [`handle`](Self::handle) with [`Input::Tick`] at the latest, by the driver's
-    /// clock. Always later than the last `now_ms`, but for a machine that was just made.
+    /// When to call [`handle`](Self::handle) with [`Input::Tick`] at the latest, by the driver's clock.
+    /// Always later than the last `now_ms`, except for a newly created machine.
     #[must_use]
     pub fn next_tick_ms(&self) -> u64 {
         let wall = self.clock.wall();
@@ -190,12 +190,12 @@ impl Machine {
         due.next
     }
 
-    /// Own tasks, the ended ones included, until they are forgotten.
+    /// This node's own tasks, including finished ones that have not been deleted yet.
     pub fn asked(&self) -> impl Iterator<Item = (&TaskId, &AskedRecord)> {
         self.asker.records()
     }
 
-    /// Tasks of others, the ended ones included, until they are forgotten.
+    /// Other nodes' tasks, including finished ones that have not been deleted yet.
     pub fn worked(&self) -> impl Iterator<Item = (&TaskKey, &WorkedRecord)> {
         self.workshop.records()
     }

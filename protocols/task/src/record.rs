@@ -20,14 +20,14 @@ pub struct Worker {
     pub twin: Did,
 }
 
-/// Where an own task stands.
+/// The state of one of this node's own tasks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "phase", rename_all = "snake_case")]
 pub enum Phase {
     /// A worker is sought.
     Open {
-        /// The worker of the present attempt, if it only fell silent: should it be heard of before
-        /// another is found, it goes on.
+        /// The worker of the current attempt, if it only fell silent. If it reports back before another
+        /// worker is found, it keeps the task.
         last: Option<Worker>,
     },
     /// A worker has it.
@@ -46,22 +46,22 @@ pub enum Phase {
     Failed {
         /// Why.
         reason: FailReason,
-        /// The worker of the last attempt, where only the deadline ended it: its result still counts.
+        /// The worker of the last attempt, if the task failed only by its deadline. Its result is still accepted.
         #[serde(default)]
         last: Option<Worker>,
     },
 }
 
-/// An own task.
+/// One of this node's own tasks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AskedRecord {
     /// The task.
     pub spec: TaskSpec,
     /// The attempt last assigned; 0 before the first.
     pub attempt: u32,
-    /// Where it stands.
+    /// The task's state.
     pub phase: Phase,
-    /// How many attempts each node had.
+    /// How many failed attempts each node reported.
     pub tried: BTreeMap<Did, u32>,
 }
 
@@ -93,7 +93,7 @@ impl AskedRecord {
     }
 }
 
-/// Where another's task stands here.
+/// The state of another node's task on this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state", rename_all = "snake_case")]
 pub enum WorkState {
@@ -119,7 +119,7 @@ pub enum WorkState {
     },
 }
 
-/// Another's task that this node was given.
+/// Another node's task that was assigned to this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkedRecord {
     /// The latest attempt this node was given.
@@ -130,16 +130,16 @@ pub struct WorkedRecord {
     pub asked_by: Did,
     /// When the result is no longer wanted, in milliseconds since the Unix epoch.
     pub deadline_ms: u64,
-    /// Where it stands.
+    /// The task's state.
     pub state: WorkState,
 }
 
-/// One change of what must survive a crash.
+/// One change to the persisted state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    /// An own task's record, or its end.
+    /// Stores the record of one of this node's tasks; `None` deletes it.
     Asked(TaskId, Option<AskedRecord>),
-    /// The record of another's task, or its end.
+    /// Stores the record of another node's task; `None` deletes it.
     Worked(TaskKey, Option<WorkedRecord>),
 }
 

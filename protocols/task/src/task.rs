@@ -1,4 +1,4 @@
-//! A task, its names and its bounds.
+//! A task, its identifiers and its size limits.
 
 use std::{fmt, str::FromStr};
 
@@ -11,7 +11,7 @@ pub const MAX_ID_CHARS: usize = 64;
 pub const MAX_GOAL_BYTES: usize = 16 * 1024;
 /// Longest summary, in bytes.
 pub const MAX_SUMMARY_BYTES: usize = 512;
-/// Most keywords, and most needs.
+/// Maximum number of keywords, and of needs, per task.
 pub const MAX_WORDS: usize = 32;
 /// Longest keyword or need, in bytes.
 pub const MAX_WORD_BYTES: usize = 64;
@@ -20,7 +20,7 @@ pub const MAX_OUTPUT_BYTES: usize = 64 * 1024;
 /// Longest note or reason, in bytes.
 pub const MAX_NOTE_BYTES: usize = 512;
 
-/// Why a text names no task.
+/// Why a string is not a valid task id or key.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TaskIdError {
     /// Not an id.
@@ -29,12 +29,12 @@ pub enum TaskIdError {
     /// Not `DID/ID`.
     #[error("a task's full name is the asker's DID, a slash and the task's id")]
     Key,
-    /// The DID in it does not hold.
+    /// The DID part is invalid.
     #[error(transparent)]
     Did(#[from] DidError),
 }
 
-/// A task's id among those of its asker: 1 to 64 of letters, digits, `-` and `_`.
+/// A task's id, unique per asker: 1 to 64 letters, digits, `-` and `_`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct TaskId(String);
@@ -80,7 +80,7 @@ impl From<TaskId> for String {
     }
 }
 
-/// A task's name among all: its asker's node and its id. As text `DID/ID`.
+/// A task's globally unique key: its asker's node and its id. Written as `DID/ID`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct TaskKey {
@@ -131,9 +131,9 @@ pub struct TaskSpec {
     pub twin: Did,
     /// The goal. Only the worker it is assigned to gets to see it.
     pub goal: String,
-    /// What everyone may know of the goal; may be empty.
+    /// A public summary of the goal; may be empty.
     pub summary: String,
-    /// Words of the goal that everyone may know; they find nodes that know such goals.
+    /// Public keywords of the goal, used to find nodes that know similar goals.
     pub keywords: Vec<String>,
     /// Names of capabilities that a worker must have.
     pub needs: Vec<String>,
@@ -150,7 +150,7 @@ pub enum Outcome {
         /// The output, at most [`MAX_OUTPUT_BYTES`].
         output: String,
     },
-    /// The worker could not, or would not.
+    /// The worker failed or refused.
     Failed {
         /// Why, at most [`MAX_NOTE_BYTES`].
         reason: String,
@@ -162,7 +162,7 @@ impl Outcome {
         matches!(self, Self::Failed { .. })
     }
 
-    /// The same within its bounds: an output that is too long is a failure, a reason is cut.
+    /// Applies the size limits: an output that is too long becomes a failure, and a reason is truncated.
     pub(crate) fn bounded(self) -> Self {
         match self {
             Self::Completed { output } if output.len() > MAX_OUTPUT_BYTES => Self::Failed {
@@ -209,7 +209,7 @@ pub(crate) fn words(list: &[String], part: &'static str) -> Result<(), &'static 
     if fits { Ok(()) } else { Err(part) }
 }
 
-/// Cuts a note to [`MAX_NOTE_BYTES`] at a character's edge.
+/// Truncates a note to [`MAX_NOTE_BYTES`] at a character boundary.
 pub(crate) fn cut(mut note: String) -> String {
     if note.len() > MAX_NOTE_BYTES {
         let edge = (0..=MAX_NOTE_BYTES)

@@ -35,7 +35,7 @@ impl Default for MailboxSection {
 pub struct HiveSection {
     /// Who decides what is merged.
     pub review: Review,
-    /// A starter suite's name, or a file of JSON Lines.
+    /// The test tasks that judge artifacts: the name of a built-in suite, or the path of a JSON Lines file.
     pub suite: String,
     /// Whether artifacts are tried on a part of the swarm before they are merged.
     pub canary: bool,

@@ -1,4 +1,4 @@
-//! What a person's edit of `playbook.toml` asks of the swarm. No input or output.
+//! Turns a manual edit of `playbook.toml` into a delta. No I/O.
 
 use pagi_playbook::{
     Bullet, Delta, DocumentError, Genesis, Merged, State,
@@ -38,8 +38,8 @@ pub(super) fn read(text: &str) -> Result<Value, DocumentError> {
     parse_toml(&table.to_string())
 }
 
-/// What is still to be done for the edit from `base` to `edited`, now that the playbook is `state`. What the
-/// swarm learned since `base` stays. Without a base, what the file does not name stays.
+/// The part of the edit from `base` to `edited` that `state` still lacks. Anything the swarm learned since
+/// `base` is kept. Without a base, anything the file does not mention is kept.
 pub(super) fn wanted(base: Option<&Value>, edited: &Value, state: &State) -> Result<Delta, Unfit> {
     let Some(base) = base else {
         let delta = Delta {
@@ -74,8 +74,8 @@ fn left(mut delta: Delta, state: &State) -> Delta {
     delta
 }
 
-/// Takes `lesson` out of `delta` if all of it is there, and says whether it was. A lesson that a person cut or
-/// reworded before merging it is theirs.
+/// Removes `lesson` from `delta` if `delta` contains all of it, and returns whether it did. A lesson that a
+/// person shortened or reworded before merging counts as that person's own edit.
 pub(super) fn take_out(delta: &mut Delta, lesson: Delta, state: &State) -> bool {
     fn within<T: PartialEq>(part: &[T], all: &[T]) -> bool {
         part.iter().all(|one| all.contains(one))

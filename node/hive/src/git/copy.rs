@@ -20,13 +20,13 @@ pub(super) const PLAYBOOK: &str = "playbook.toml";
 const ARTIFACTS: &str = "hive_artifacts";
 /// The remote's main branch as it was last fetched.
 const MAIN: &str = "refs/remotes/origin/pagi-main";
-/// The address in the commits of nodes.
+/// The email address in commits made by nodes.
 const EMAIL: &str = "pagi@localhost";
-/// Merged branches that are looked at in one go.
+/// Maximum number of merged branches examined in one pass.
 const MAX_LESSONS: usize = 256;
-/// Time for one call of `git`.
+/// Timeout for one `git` call.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Lines that are kept of what a failed `git` said.
+/// Maximum number of stderr lines kept from a failed `git` call.
 const REASON_LINES: usize = 6;
 /// Lock files that a killed `git` leaves. Only one job runs at a time, so they are stale.
 pub(super) const LOCKS: [&str; 5] = [
@@ -36,7 +36,7 @@ pub(super) const LOCKS: [&str; 5] = [
     "packed-refs.lock",
     "refs/remotes/origin/pagi-main.lock",
 ];
-/// The trailer of commits that brought a playbook; it names the revision.
+/// The trailer of commits that wrote a playbook; it names the revision.
 const TRAILER: &str = "Pagi-Revision";
 
 /// A file in a commit.
@@ -128,7 +128,7 @@ impl Copy {
         Ok(commit.map(|commit| (commit, words.next().and_then(|cid| cid.parse().ok()))))
     }
 
-    /// Whether the history of `later` holds `earlier`.
+    /// Whether `earlier` is in the history of `later`.
     pub(super) async fn leads_to(&self, earlier: &str, later: &str) -> Result<bool, GitError> {
         match self
             .git(&["merge-base", "--is-ancestor", earlier, later])
@@ -150,7 +150,7 @@ impl Copy {
         }))
     }
 
-    /// What a file says; none if it is a folder, or too large for a playbook.
+    /// The content of a file. `None` if it is a folder, or too large for a playbook.
     pub(super) async fn read(&self, blob: &Blob) -> Result<Option<String>, GitError> {
         if blob.bytes.is_none_or(|bytes| bytes > MAX_TOML_BYTES) {
             return Ok(None);
@@ -188,7 +188,7 @@ impl Copy {
         Ok(edits)
     }
 
-    /// The artifacts whose files came between two commits: their branches were merged.
+    /// The artifacts whose files were added between two commits, which means their branches were merged.
     pub(super) async fn lessons_between(
         &self,
         base: &str,
@@ -214,7 +214,7 @@ impl Copy {
         Ok(cids)
     }
 
-    /// A working copy with the newest main branch of the remote, if it has one.
+    /// Sets up the working copy and fetches the remote's main branch, if it has one.
     pub(super) async fn prepare(&self) -> Result<(), GitError> {
         let made = tokio::fs::create_dir_all(&self.dir).await;
         made.map_err(|cause| self.file(&self.dir, cause))?;
@@ -233,7 +233,7 @@ impl Copy {
         self.git(&["config", "remote.origin.url", &self.remote])
             .await?;
         if !self.remote_has(&self.branch).await? {
-            // What an earlier remote had is not this one's.
+            // Drop any ref left over from a previous remote.
             let _ = self.git(&["update-ref", "-d", MAIN]).await;
             return Ok(());
         }
@@ -246,14 +246,14 @@ impl Copy {
     async fn remote_has(&self, branch: &str) -> Result<bool, GitError> {
         let name = format!("refs/heads/{branch}");
         let heads = self.git(&["ls-remote", "--heads", "origin", &name]).await?;
-        // Git also finds names that end so.
+        // `ls-remote` also matches refs that only end with this name.
         let mut names = heads.lines().filter_map(|line| line.split('\t').nth(1));
         Ok(names.any(|found| found == name))
     }
 
     /// Checks the remote's main branch out as `branch`, or an empty one where it has none.
     async fn start_from_main(&self, branch: &str) -> Result<(), GitError> {
-        // Whatever the last job left is of no use.
+        // Discard anything the last job left behind.
         let name = format!("refs/heads/{branch}");
         self.git(&["symbolic-ref", "HEAD", &name]).await?;
         match self.tip().await? {
@@ -271,8 +271,8 @@ impl Copy {
         Ok(())
     }
 
-    /// Writes a file. Who may write to the repository could have put a link in its place, or in that of its
-    /// folder, that leads anywhere.
+    /// Writes a file. Anyone with write access to the repository could have replaced the file or its folder
+    /// with a symlink to any path, so links are removed first.
     async fn write(&self, name: &str, text: &str) -> Result<(), GitError> {
         let path = self.dir.join(name);
         let mut at = self.dir.clone();
@@ -295,7 +295,7 @@ impl Copy {
 
     /// Commits what was written. Returns whether anything differs.
     async fn commit(&self, message: &str) -> Result<bool, GitError> {
-        // Nothing is there but what the repository has and what was written: none of it is to be ignored.
+        // The tree holds only the repository's files and those just written, so bypass ignore rules.
         self.git(&["add", "--all", "--force", "."]).await?;
         if self
             .git(&["status", "--porcelain"])
@@ -326,7 +326,7 @@ impl Copy {
         pushed.map(drop)
     }
 
-    /// Runs `git`; what it printed.
+    /// Runs `git` and returns its stdout.
     async fn git(&self, args: &[&str]) -> Result<String, GitError> {
         let what = args.first().copied().unwrap_or_default().to_owned();
         let settings = [
@@ -339,7 +339,7 @@ impl Copy {
             "gc.auto=0",
         ];
         let mut command = Command::new(&self.program);
-        // Its hooks and helpers have no business with the node's secrets.
+        // Git's hooks and helpers must not see the node's secrets.
         let secrets = std::env::vars_os().filter(|(name, _)| {
             let name = name.to_string_lossy();
             name.starts_with("PAGI_") || name.starts_with("OPENAI_")
@@ -351,7 +351,7 @@ impl Copy {
             .args(settings.iter().flat_map(|setting| ["-c", setting]))
             .args(args)
             .current_dir(&self.dir)
-            // Not the repository that somebody started the node in.
+            // Do not use the repository that the node was started in.
             .env_remove("GIT_DIR")
             .env_remove("GIT_WORK_TREE")
             .env_remove("GIT_INDEX_FILE")
@@ -391,7 +391,7 @@ impl Copy {
     }
 }
 
-/// The end of what a failed `git` said, on one line. Its last line alone is often only advice.
+/// The last lines of a failed `git` call's stderr, joined into one. The very last is often only advice.
 pub(super) fn reason(stderr: &str) -> String {
     let lines: Vec<&str> = stderr
         .lines()
@@ -404,7 +404,7 @@ pub(super) fn reason(stderr: &str) -> String {
     }
 }
 
-/// `text` without what the remote's URL holds before its host.
+/// `text` without the credentials in the remote's URL.
 pub(super) fn without_password(text: &str, remote: &str) -> String {
     let login = remote
         .split_once("://")

@@ -1,4 +1,4 @@
-//! Takes in what people changed on the main branch.
+//! Imports manual changes from the main branch.
 
 use cid::Cid;
 use pagi_api::{now_ms, now_text};
@@ -21,18 +21,18 @@ use crate::{HiveError, library::Snapshot};
 /// The setting that holds the [`Progress`].
 const PROGRESS: &str = "git.intake";
 
-/// How far the main branch is taken in.
+/// How far the main branch has been imported.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 struct Progress {
     /// The newest commit whose playbook is adopted.
     adopted: Option<String>,
     offer: Option<Offer>,
-    /// The commit and verdict last written to the audit log, so that each look does not repeat them.
+    /// The commit and verdict last written to the audit log, so that each poll does not repeat them.
     told: Option<(String, String)>,
 }
 
-/// A change that is with the hive.
+/// A change that was submitted to the hive.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Offer {
     /// The main branch when it was offered.
@@ -52,8 +52,8 @@ enum Verdict {
 }
 
 impl Worker {
-    /// Fetches the main branch and offers what people changed there. Gives the playbook that may be written
-    /// over it.
+    /// Fetches the main branch and offers its manual changes to the hive. Returns the playbook that may
+    /// overwrite the branch's.
     ///
     /// # Errors
     /// [`GitError::NotAdopted`] and [`GitError::Behind`] where nothing may be written.
@@ -105,7 +105,7 @@ impl Worker {
         outcome
     }
 
-    /// Brings the change at `tip` one step on; none if there is no change.
+    /// Advances the import of the change at `tip` by one step. `None` if there is no change.
     async fn judge(
         &self,
         progress: &mut Progress,
@@ -118,7 +118,7 @@ impl Worker {
         let file = self.copy.find(tip, PLAYBOOK).await?;
         let is_same = |offer: &Offer| file.as_ref().is_some_and(|file| file.id == offer.blob);
         let mut refusal = None;
-        // One change at a time: the next one is measured from this one, if this one is adopted.
+        // One change at a time: if this one is adopted, it is the base of the next.
         if let Some(offer) = progress.offer.clone() {
             match self.fate(&offer, &now.state)? {
                 waits @ Verdict::Waits(_) => {
@@ -180,7 +180,7 @@ impl Worker {
         Ok(Some((edits, verdict)))
     }
 
-    /// The newest commit before `tip` that holds nothing to be taken in.
+    /// The newest commit before `tip` that has nothing left to import.
     async fn base(
         &self,
         progress: &Progress,
@@ -208,7 +208,7 @@ impl Worker {
             .and_then(|text| Ok(change::read(&text)?)))
     }
 
-    /// What the hive has made of an offer.
+    /// The hive's verdict on an offer.
     fn fate(&self, offer: &Offer, state: &State) -> Result<Verdict, GitError> {
         let mut verdict = Verdict::Adopted;
         for cid in &offer.artifacts {
@@ -252,8 +252,8 @@ impl Worker {
         }
     }
 
-    /// Approves those of `lessons` that wait here and are whole in `delta`, takes them out of it, and returns
-    /// them.
+    /// Approves the `lessons` that are waiting on this node and fully contained in `delta`. Removes them from
+    /// `delta` and returns their CIDs.
     async fn approve(
         &self,
         delta: &mut Delta,
@@ -282,8 +282,9 @@ impl Worker {
         Ok(artifacts)
     }
 
-    /// Gives a change to the hive, and returns the artifacts that bring it. Those of `lessons`, whose branches
-    /// were merged, are approved if they wait here; the rest is an artifact of the people who made `edits`.
+    /// Submits a change to the hive, and returns the artifacts that carry it. `lessons`, whose branches were
+    /// merged, are approved if they are waiting on this node. The rest becomes one artifact that credits the
+    /// authors of `edits`.
     async fn offer(
         &self,
         mut delta: Delta,

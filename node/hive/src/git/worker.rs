@@ -1,4 +1,4 @@
-//! Does the bridge's jobs, one at a time, and looks at the forge between them.
+//! Runs the bridge's jobs one at a time, and polls the forge between them.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -19,11 +19,11 @@ use super::{
 };
 use crate::{Hive, library::Snapshot};
 
-/// A push that somebody was faster than is tried so often.
+/// Maximum number of attempts to push the playbook, since another push may win the race.
 const TRIES: usize = 3;
 /// The setting that names the newest artifacts which need no branch any more.
 const BRANCHED: &str = "git.branched";
-/// So many of the newest artifacts are looked through for lessons without a branch.
+/// Number of newest artifacts scanned for lessons without a branch.
 const NEWEST: usize = 256;
 
 pub(super) struct Worker {
@@ -85,7 +85,7 @@ impl Worker {
         }
     }
 
-    /// Takes the main branch in, and notes how that went.
+    /// Imports the main branch and records the result.
     async fn look(&self) -> Result<Snapshot, GitError> {
         let taken = self.take_in().await;
         let problem = taken.as_ref().err().map(ToString::to_string);
@@ -93,7 +93,7 @@ impl Worker {
         taken
     }
 
-    /// Notes how a write went.
+    /// Records the result of a write.
     fn wrote(&self, done: Result<(), GitError>) -> Result<(), GitError> {
         let problem = match &done {
             Ok(()) | Err(GitError::NothingNew) => None,

@@ -1,27 +1,28 @@
-//! Whether this machine's clock agrees with those of other nodes: where it is minutes off, nodes refuse
+//! Detects skew between this machine's clock and those of other nodes. With minutes of skew, nodes refuse
 //! each other's messages as too old or too new. Pure.
 
 use std::{collections::BTreeMap, fmt, mem};
 
 use pagi_messages::{Did, wire::MAX_CLOCK_SKEW_MS};
 
-/// From this difference on it is told, in milliseconds: before messages are refused for it.
+/// Smallest clock skew that is reported, in milliseconds. Lower than the skew at which messages are refused.
 const TOLD_MS: i64 = MAX_CLOCK_SKEW_MS as i64 / 2;
-/// How often the clocks are compared, in milliseconds; for the first time after as long.
+/// Interval between clock comparisons, and the delay before the first, in milliseconds.
 const EVERY_MS: u64 = 30_000;
-/// How long what a node said counts, in milliseconds.
+/// How long a node's clock sample stays valid, in milliseconds.
 const RECENT_MS: u64 = 600_000;
-/// The clock was set, or the computer slept, where it moved so much against the monotonic one.
+/// Jump of the wall clock against the monotonic clock, in milliseconds, above which the clock is assumed to
+/// have been set, or the computer to have slept.
 const STEP_MS: u64 = 5_000;
-/// Most nodes that are compared with.
+/// Maximum number of nodes whose clocks are compared.
 const MOST: usize = 64;
 
 /// How far this machine's clock is from those of other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Difference {
-    /// Less than none where it is behind.
+    /// Negative if this machine's clock is behind.
     ahead_ms: i64,
-    /// From how many nodes.
+    /// Number of nodes that show the skew.
     nodes: usize,
 }
 
@@ -48,31 +49,31 @@ impl fmt::Display for Difference {
     }
 }
 
-/// What a node's messages say of the clocks.
+/// A clock sample taken from one node's messages.
 #[derive(Clone, Copy, Debug)]
 struct Word {
-    /// The smallest age one of them had when it came, less than none where it came from the future. The
-    /// older ones were on their way for long, or were repeated by somebody.
+    /// The smallest age of a message on arrival; negative if its timestamp was in the future. Older messages
+    /// were delayed in transit or replayed.
     age_ms: i64,
-    /// When that one came.
+    /// When the message with the smallest age arrived.
     since: u64,
-    /// When the last one came.
+    /// When the last message arrived.
     last: u64,
 }
 
-/// What was heard of other nodes' clocks. Times are of a monotonic clock where nothing else is said.
+/// Samples of other nodes' clocks. Times are monotonic unless stated otherwise.
 #[derive(Debug, Default)]
 pub(super) struct Clocks {
     words: BTreeMap<Did, Word>,
-    /// What the wall clock shows when the monotonic one begins.
+    /// The wall-clock time at which the monotonic clock was zero.
     epoch_ms: u64,
     compared: u64,
     found: Option<Difference>,
 }
 
 impl Clocks {
-    /// A message of `author` came at `now`, sent at `sent_ms` by its author's wall clock and received at
-    /// `wall_ms` by this machine's. Gives a difference when it is found, not while it lasts.
+    /// Records a message from `author` that arrived at `now`. It was sent at `sent_ms` by the author's wall
+    /// clock and received at `wall_ms` by this machine's. Returns a skew only when it is first detected.
     pub(super) fn heard(
         &mut self,
         author: &Did,
@@ -117,20 +118,19 @@ impl Clocks {
         found.filter(|_| before.is_none())
     }
 
-    /// The difference there is at `now`, if the clocks were compared lately.
+    /// The skew at `now`, if the clocks were compared recently.
     pub(super) fn found(&self, now: u64) -> Option<Difference> {
         let lately = now.saturating_sub(self.compared) < RECENT_MS;
         self.found.filter(|_| lately)
     }
 }
 
-/// What the ages of several nodes' messages say together: their median, so that a few wrong clocks say
-/// nothing of this one.
+/// Estimates the skew as the median of the nodes' message ages, so that a few wrong clocks have no effect.
 fn difference(mut ages: Vec<i64>) -> Option<Difference> {
     ages.sort_unstable();
     let upper = *ages.get(ages.len() / 2)?;
     let lower = *ages.get(ages.len().saturating_sub(1) / 2)?;
-    // Of two in the middle, the one that finds less wrong.
+    // With an even count, take the value closest to zero between the two middle ones.
     let ahead_ms = 0_i64.clamp(lower, upper);
     let as_far = |age: &&i64| age.signum() == ahead_ms.signum() && age.abs() >= TOLD_MS;
     let nodes = ages.iter().filter(as_far).count();

@@ -1,4 +1,4 @@
-//! What gossip brings to the hive.
+//! Handles incoming gossip.
 
 use std::sync::{MutexGuard, PoisonError};
 
@@ -20,7 +20,7 @@ use crate::{
 };
 
 impl Hive {
-    /// Takes in a gossip message; the answer is for gossipsub.
+    /// Handles a gossip message. Returns the verdict for gossipsub.
     pub async fn gossip(&self, topic: Topic, publisher: &str, data: &[u8]) -> Judgement {
         let now = now_ms();
         let judged = match topic {
@@ -43,8 +43,7 @@ impl Hive {
         judged.unwrap_or_else(|error| Judgement::Ignore(error.to_string()))
     }
 
-    /// What to tell gossipsub of a message that is not let in. One that is too old or too new says
-    /// something of the clocks.
+    /// The gossipsub verdict for a rejected message. One that is too old or too new also gives a clock sample.
     pub(super) fn turned_away(
         &self,
         publisher: &str,
@@ -109,8 +108,8 @@ impl Hive {
     ) -> Result<(), HiveError> {
         let from = message.author().clone();
         if self.node_heard(&from, now) {
-            // Everybody greets in a small swarm; in a large one that would be a storm, and whoever
-            // came to know somebody now may lack others as well.
+            // In a small swarm every node greets a newcomer; in a large one that would be a message storm. A
+            // node that did not know this peer may be missing others too, so it requests a roll.
             if self.view(|view| view.is_small()) {
                 self.inner.greet.notify_one();
             }
@@ -119,7 +118,7 @@ impl Hive {
         self.act_on(message, from, data, now).await
     }
 
-    /// Does what a message asks for, however it came here.
+    /// Acts on a message, whether it arrived by gossip or by sync.
     pub(crate) async fn act_on(
         &self,
         message: Verified<Coordination>,
@@ -220,7 +219,7 @@ impl Hive {
         )
     }
 
-    /// `node` says that `twin` is one of its own.
+    /// Records the claim of `node` that `twin` belongs to it.
     pub(super) fn author_heard(&self, twin: &Did, node: &Did, heard_ms: u64) {
         let authors = self.inner.authors.lock();
         let mut authors = authors.unwrap_or_else(PoisonError::into_inner);

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep_until};
 use super::Hive;
 use crate::{error::HiveError, greeting::Greetings, inbox, library, peer_exchange};
 
-/// Several twins are often changed together: one announcement is enough.
+/// Delay before changed twins are announced. Several often change together, and one announcement is enough.
 const CHANGE_DELAY: Duration = Duration::from_millis(50);
 
 impl Hive {
@@ -57,7 +57,7 @@ impl Hive {
         }
     }
 
-    /// Announces a twin no longer.
+    /// Stops announcing a twin.
     pub fn drop_twin(&self, twin_id: &str) {
         self.own_twins().remove(twin_id);
     }
@@ -77,17 +77,17 @@ impl Hive {
         }
     }
 
-    /// What nodes said of themselves lately, for a neighbour that asks; see [`crate::roll`].
+    /// Recent presence messages, encoded for a neighbour that requests them; see [`crate::peer_exchange`].
     #[must_use]
     pub fn roll(&self) -> Vec<u8> {
         self.view(|view| view.roll().encode(now_ms(), peer_exchange::MAX_REPLY_BYTES))
     }
 
-    /// Takes in a neighbour's roll and returns how many nodes of it were not known. What is not signed
-    /// by its author, too old, or by a node that is not in the swarm (`is_in`), is left out.
+    /// Imports a neighbour's roll and returns the number of new nodes in it. Skips entries that are not
+    /// signed by their author, are too old, or come from a node outside the swarm (`is_in`).
     ///
     /// # Errors
-    /// [`HiveError`] where what was heard cannot be stored.
+    /// [`HiveError`] if the received entries cannot be stored.
     pub async fn take_roll(
         &self,
         reply: &[u8],
@@ -107,8 +107,8 @@ impl Hive {
                     continue;
                 }
             };
-            // The age is a neighbour's word. What it cannot make younger is what the author signed,
-            // give or take a difference of clocks.
+            // The age is only the neighbour's claim, so cap the time at the author's signed timestamp plus
+            // the allowed clock skew.
             let latest = message.body().timestamp() + MAX_CLOCK_SKEW_MS;
             let heard = now.saturating_sub(age).min(latest);
             if self.view(|view| now.saturating_sub(heard) > view.patience_ms()) {
@@ -122,7 +122,7 @@ impl Hive {
                 Coordination::NodeOnline { heads, .. } => {
                     new += usize::from(self.node_heard(&from, heard));
                     self.view(|view| view.keep(&from, None, data, heard));
-                    // A newcomer waits for the MO's word on its head, which may be minutes away.
+                    // A newcomer needs the MO's head announcement, and the next one may be minutes away.
                     let heads = heads.clone();
                     self.tell_library(library::Command::HeadsAnnounced { heads, from })
                         .await?;
@@ -137,14 +137,14 @@ impl Hive {
         Ok(new)
     }
 
-    /// A node was heard; returns whether it is new.
+    /// Records that a node was seen. Returns whether it is new.
     pub(super) fn node_heard(&self, from: &Did, heard_ms: u64) -> bool {
         let new = self.view(|view| view.node_seen(from, heard_ms));
         let seen = Input::MemberSeen {
             did: from.clone(),
             reputation: 0,
         };
-        // Coordination goes on without an election; presence that does not fit is heard again.
+        // Coordination works without the election. If the queue is full, drop the update: presence is repeated.
         let _ = self.inner.members.try_send(seen);
         if new {
             self.author_heard(from, from, heard_ms);
@@ -198,9 +198,9 @@ impl Hive {
             let all = tokio::select! {
                 () = self.inner.stop.cancelled() => return,
                 () = self.inner.greet.notified(), if greet_at.is_none() => {
-                    // In a large swarm newcomers are many; they get to know the others from a roll.
+                    // A large swarm has many newcomers; they learn of the other nodes from a roll.
                     let rested = told + Duration::from_millis(gap);
-                    // One who makes nodes appear all the time does not make this one shout.
+                    // Rate limit: a peer that keeps making nodes appear must not trigger a flood of greetings.
                     let now = Instant::now();
                     greet_at = Some(rested.max(now + greetings.asked(now.into())));
                     continue;

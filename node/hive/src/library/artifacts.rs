@@ -26,18 +26,18 @@ use crate::{
     quota::{BYTES_PER_HOUR, HOUR_MS},
 };
 
-/// Artifacts of one node that wait for the next revision.
+/// Maximum number of artifacts per node that wait for the next revision.
 const READY_OF_ONE: usize = 64;
-/// Artifacts that wait in all.
+/// Maximum total number of artifacts that wait for the next revision.
 const READY: usize = 2048;
-/// Artifacts that wait for what they point at.
+/// Maximum total number of deferred artifacts, which reference something not yet known.
 const DEFERRED: usize = 512;
-/// Those of one node among them.
+/// Maximum number of deferred artifacts per node.
 const DEFERRED_OF_ONE: usize = 32;
-/// They wait for so long, milliseconds; then they have to be announced again.
+/// How long a deferred artifact is kept, in milliseconds. After that it must be announced again.
 const DEFERRED_MS: u64 = HOUR_MS;
 
-/// An announced artifact was fetched, or not.
+/// The result of fetching an announced artifact.
 pub(super) struct Fetched {
     cid: Cid,
     sources: Vec<Did>,
@@ -45,9 +45,9 @@ pub(super) struct Fetched {
 }
 
 impl Library {
-    /// Takes up after a restart what was pending, or waits for a person.
+    /// After a restart, reloads the artifacts that are pending or awaiting review.
     pub(super) async fn take_up(&mut self) -> Result<(), HiveError> {
-        // A person's word outlasts a restart; the gates judge anew.
+        // A person's rejection survives a restart; the gates decide again.
         let rejected = self.store.get_setting(REJECTED)?.unwrap_or_default();
         let rejected: Vec<String> = serde_json::from_value(rejected).unwrap_or_default();
         let rejected = rejected.iter().flat_map(|cid| cid.parse::<Cid>());
@@ -81,10 +81,10 @@ impl Library {
             }
             if is_held {
                 if let Some(refused_by) = refused_by {
-                    // It waits here, and other MOs may take it in.
+                    // It awaits review on this node, and other MOs may still merge it.
                     self.own.insert(cid, Offered::new(refused_by));
                 }
-                // What only `hive.review` held up is let in when it is announced, if that changed.
+                // If only `hive.review` held it and that setting changed, accept it when it is next announced.
                 let by_review = record.reason == Some(ArtifactReason::Waits(ReviewCause::Manual));
                 if self.review == Review::Manual || !by_review {
                     self.held.insert(cid);
@@ -109,8 +109,7 @@ impl Library {
         self.name_ignored().await
     }
 
-    /// Another build may let twins read what the last one did not, and the other way round: says so in the
-    /// list of artifacts.
+    /// Updates the stored `Ignored` statuses: this build may ignore different artifacts than the previous one.
     async fn name_ignored(&self) -> Result<(), HiveError> {
         let (ignored, mut batch) = (self.dag.view().ignored(), Batch::new());
         let is_ignored = |cid: &str| cid.parse::<Cid>().is_ok_and(|cid| ignored.contains(&cid));
@@ -135,21 +134,21 @@ impl Library {
         Ok(())
     }
 
-    /// What this node's own gates say of an artifact.
+    /// Runs this node's gates on an artifact.
     fn judge(&self, artifact: &Verified<Artifact>) -> Result<(), Refused> {
         let state = self.dag.view();
         gates::check(state, artifact, &self.ethics, self.identity.did())?;
         self.authors().judge(state, artifact)
     }
 
-    /// A person approved or rejected an artifact that waits for it.
+    /// Applies a person's approval or rejection of a waiting artifact.
     pub(super) async fn reviewed(
         &mut self,
         cid: Cid,
         verdict: Result<(), String>,
     ) -> Result<(), HiveError> {
         let stored = self.store.get_artifact(&cid.to_string())?;
-        // What others announced has no record while the gates alone decide on it.
+        // Under automatic review, an artifact announced by another node has no stored record yet.
         let unrecorded = || {
             let waiting = self.waiting(&cid).filter(|_| verdict.is_err())?;
             let bytes = waiting.bytes.clone();
@@ -186,7 +185,7 @@ impl Library {
                 .artifact(ArtifactRecord { status, ..record })
                 .setting(REJECTED, json!(all));
             self.store.write(rejected).await?;
-            // A cut-off branch that brought it can be settled now.
+            // A partition's branch that contains the artifact can be settled now.
             self.heads.wake(now_ms());
             return self.refuse(cid, Refused::new(Gate::Review, reason)).await;
         }
@@ -215,7 +214,7 @@ impl Library {
         }
         let refused = self.rejected.contains(&cid) || self.paused.contains_key(&cid);
         let refused = refused || self.announced.offer(cid, from, now) == Offer::Refused;
-        // Whoever offers it has not heard that, and would wait for as long as this MO is in office.
+        // The announcer missed the refusal, and would otherwise wait for as long as this MO is in office.
         if refused && let Some((gate, reason)) = self.reasons.repeat(&cid, from) {
             self.say_refused(cid, gate, reason);
         }
@@ -276,7 +275,7 @@ impl Library {
         let checked = gates::check(self.dag.view(), &artifact, &self.ethics, me);
         let settled = checked.as_ref().is_err_and(|refused| !refused.waits);
         if !settled && !self.authors().knows(author) {
-            // Its node may be known here later than its work.
+            // The author's presence may arrive after its artifact.
             self.announced.retry(&cid, now_ms());
             return Ok(());
         }
@@ -291,7 +290,7 @@ impl Library {
         {
             return self.gate_refused(cid, *artifact, bytes, refused).await;
         }
-        // What has to wait is merged later without being fetched again, so it counts now.
+        // A deferred artifact is merged later without another fetch, so charge it to the budget now.
         if !self.may_add(author, bytes.len()) {
             return self.refuse(cid, over_budget()).await;
         }
@@ -306,8 +305,8 @@ impl Library {
         Ok(())
     }
 
-    /// Whether one more artifact of `author` may wait for the next revision: one of its nodes must have a
-    /// place left. Who is nobody's twin here is stopped elsewhere.
+    /// Whether another artifact of `author` may be queued for the next revision: one of its nodes must be
+    /// below its limit. Unknown authors are stopped elsewhere.
     fn may_be_ready(&self, author: &Did) -> bool {
         let waiting = self.ready.values().map(|one| one.artifact.author());
         let authors = self.authors();
@@ -315,8 +314,7 @@ impl Library {
             && (!authors.knows(author) || authors.has_place(author, waiting, READY_OF_ONE))
     }
 
-    /// Whether one more artifact of `author` may wait for what it points at: one of its nodes must have
-    /// a place left.
+    /// Whether another artifact of `author` may be deferred: one of its nodes must be below its limit.
     fn may_wait(&mut self, author: &Did) -> bool {
         let now = now_ms();
         self.deferred.retain(|_, (_, until_ms)| *until_ms > now);
@@ -325,7 +323,7 @@ impl Library {
         has_place && self.deferred.len() < DEFERRED
     }
 
-    /// Keeps an artifact until what it points at is known. An own one waits for as long as it takes.
+    /// Keeps an artifact until everything it references is known. This node's own artifacts never expire.
     fn defer(&mut self, cid: Cid, waiting: Waiting) {
         let until_ms = match self.own.contains_key(&cid) {
             true => u64::MAX,
@@ -334,7 +332,7 @@ impl Library {
         self.deferred.insert(cid, (waiting, until_ms));
     }
 
-    /// The playbook has grown: what waited for what is known now may be merged.
+    /// After the playbook has grown, moves deferred artifacts whose references are now known to `ready`.
     pub(super) fn take_deferred(&mut self) {
         let (me, state) = (self.identity.did(), self.dag.view());
         let still_waits = |artifact: &Verified<Artifact>| {
@@ -359,13 +357,13 @@ impl Library {
         self.ready.get(cid).or(deferred)
     }
 
-    /// Whether the node of `author` may add so many bytes to the history now.
+    /// Charges `bytes` to the hourly budget of a node of `author`. Returns whether the budget allowed it.
     fn may_add(&mut self, author: &Did, bytes: usize) -> bool {
         let homes: Vec<Did> = self.authors().homes(author).cloned().collect();
         self.allowance.take(&homes, bytes, now_ms())
     }
 
-    /// Why an artifact of others waits for a person, if it does.
+    /// Why another node's artifact needs manual review, if it does.
     pub(super) fn is_for_a_person(&self, artifact: &Verified<Artifact>) -> Option<ReviewCause> {
         if !artifact.body().delta.set.is_empty() {
             return Some(ReviewCause::Settings);
@@ -373,7 +371,7 @@ impl Library {
         (self.review == Review::Manual).then_some(ReviewCause::Manual)
     }
 
-    /// Keeps an artifact until a person has looked at it; what was looked at before stays as it is.
+    /// Holds an artifact for manual review. An already reviewed artifact keeps its status.
     pub(super) async fn hold(
         &mut self,
         cid: Cid,
@@ -382,12 +380,12 @@ impl Library {
         why: ReviewCause,
     ) -> Result<(), HiveError> {
         if self.rejected.contains(&cid) {
-            // It is not fetched again, though its author has not heard of that yet.
+            // Do not fetch it again, although its author does not know of the rejection yet.
             self.announced.refuse(cid);
             return Ok(());
         }
         let known = self.store.get_artifact(&cid.to_string())?;
-        // What only a gate or another node refused is for the person here to judge.
+        // An artifact that only a gate or another node refused still goes to this node's reviewer.
         if let Some(known) = known.filter(|known| known.status != ArtifactStatus::Rejected) {
             if known.status == ArtifactStatus::Review {
                 self.held.insert(cid);
@@ -407,8 +405,8 @@ impl Library {
         Ok(())
     }
 
-    /// Whether this node's own gates find nothing wrong with an artifact that waits here. A revert is for
-    /// the MO alone that signed it.
+    /// Whether a waiting artifact passes this node's gates. A revert never does: only the MO that signed it
+    /// may merge it.
     fn is_sound(&self, cid: &Cid) -> bool {
         let passes = |waiting: &Waiting| {
             let refused = self.judge(&waiting.artifact).err();
@@ -418,7 +416,7 @@ impl Library {
     }
 }
 
-/// Why an artifact is refused whose node has added enough for now.
+/// The refusal for an artifact whose node has used up its hourly budget.
 fn over_budget() -> Refused {
     let reason = format!(
         "its node has added {} KiB of artifacts within an hour, and offers it again in an hour",

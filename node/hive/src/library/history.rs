@@ -1,4 +1,4 @@
-//! Revisions of others: fetched, believed or not, adopted.
+//! Fetches, checks and adopts other nodes' revisions.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -25,26 +25,26 @@ use crate::{
     head_trust::Belief,
 };
 
-/// Time for one stage of what an announcement makes this node fetch.
+/// Timeout for one stage of fetching an announced head.
 const FETCH_PATIENCE: Duration = Duration::from_secs(120);
 
-/// A head was fetched, or not.
+/// The result of fetching a head.
 pub(super) struct Fetched {
     head: Cid,
     sources: Vec<Did>,
-    /// The office by which it was believed.
+    /// The MO in office when the head was judged.
     office: Option<Office>,
     result: Result<(Bundle, Belief), BundleError>,
 }
 
-/// The blocks of revisions were stored, or not.
+/// The result of storing the blocks of revisions.
 pub(super) struct Adopted {
     head: Cid,
     sources: Vec<Did>,
-    /// Who was MO, by which certificate, when it was judged: what an MO joins it signs under that.
+    /// The MO and certificate at the time the head was judged. An MO signs the joining revision under these.
     office: Option<Office>,
     bundle: Bundle,
-    /// What a branch that is joined adds to the history, and who adds it.
+    /// For a branch being joined: its author, and the bytes it adds to the history.
     cost: Option<(Did, usize)>,
     result: Result<(), HiveError>,
 }
@@ -58,7 +58,7 @@ pub(crate) fn terms(dag: &Dag) -> Arc<BTreeMap<Cid, u64>> {
 }
 
 impl Library {
-    /// Fetches an announced head, if it is believed.
+    /// Fetches an announced head, if it is trusted.
     pub(super) fn fetch_head(&mut self, head: Cid, sources: Vec<Did>) {
         if self.dag.contains(&head) {
             self.heads.forget(&head);
@@ -104,7 +104,7 @@ impl Library {
             result,
         } = fetched;
         match result {
-            // Another MO may call another head its own.
+            // The office changed during the fetch, and a new MO may back a different head.
             Ok(_) if !self.is_in_office(office.as_ref()) => {
                 self.heads.postpone(&head, now_ms());
                 Ok(())
@@ -126,7 +126,7 @@ impl Library {
                 if !self.is_news(head, false) {
                     return Ok(());
                 }
-                // Every newcomer meets some, and believes them in a moment.
+                // Normal for a newcomer, which will trust the head shortly.
                 tracing::debug!(%head, %why, "an announced revision is not believed now");
                 self.audit_refusal(head, &sources, &format!("not believed now: {why}"))
                     .await
@@ -137,7 +137,8 @@ impl Library {
                 if !given_up || !matches!(error, BundleError::Incomplete { .. }) {
                     return Ok(());
                 }
-                // Whoever announces a revision has all it rests on. Who went away cannot answer.
+                // The announcer of a revision must have all its blocks. Blame only live peers: the others
+                // cannot answer.
                 let here: Vec<Did> = {
                     let live = self.live.borrow();
                     let live = |one: &&Did| live.contains(*one);
@@ -149,7 +150,7 @@ impl Library {
         }
     }
 
-    /// Tells and audits why a head was not adopted, once.
+    /// Logs and audits, once, why a head was not adopted.
     pub(super) async fn note(
         &mut self,
         head: Cid,
@@ -163,7 +164,7 @@ impl Library {
         self.audit_refusal(head, sources, why).await
     }
 
-    /// Whether this is the first refusal of a head, or the first that the user is `told` of.
+    /// Whether this is the first refusal of a head or, with `told`, the first one reported to the user.
     fn is_news(&mut self, head: Cid, told: bool) -> bool {
         if self.noted.len() >= MAX_NOTED {
             self.noted.clear();
@@ -181,14 +182,14 @@ impl Library {
         Ok(())
     }
 
-    /// Writes a batch of revisions together with whose counts they bring into the history: a node that lost
-    /// the latter in a crash could have another of its twins counted again.
+    /// Writes a batch of revisions atomically with the authors whose counts they merge. A node that lost
+    /// those authors in a crash could count another twin of the same node again.
     pub(super) async fn write_counted<'a>(
         &self,
         batch: Batch,
         merged: impl Iterator<Item = &'a Merged> + Clone,
     ) -> Result<(), HiveError> {
-        // All of them, not up to the first that is new.
+        // Record every author; do not stop at the first new one.
         let count = |authors: &mut Authors| {
             let counting = merged
                 .clone()
@@ -201,7 +202,7 @@ impl Library {
             false => batch,
         };
         self.store.write(batch).await?;
-        // Others may have been heard of meanwhile, so the copy does not take the place of the original.
+        // More twins may have been announced meanwhile, so update the original instead of replacing it.
         count(&mut self.authors());
         Ok(())
     }
@@ -248,7 +249,7 @@ impl Library {
         });
     }
 
-    /// Takes revisions of others in: all of them or none, in one transaction.
+    /// Adopts other nodes' revisions in one transaction: all or none.
     pub(super) async fn adopt(&mut self, adopted: Adopted) -> Result<(), HiveError> {
         let Adopted {
             head,
@@ -264,7 +265,7 @@ impl Library {
             return Ok(());
         }
         if !self.is_in_office(office.as_ref()) {
-            // It changed while blocks were stored or a suite was run: whoever is MO now judges anew.
+            // The office changed while blocks were stored or a suite ran, so the head must be judged again.
             self.heads.postpone(&head, now_ms());
             return Ok(());
         }
@@ -295,7 +296,7 @@ impl Library {
             if let Some((author, bytes)) = cost
                 && !self.allowance.owe(&author, bytes, now_ms())
             {
-                // Another branch of the same author was taken in meanwhile.
+                // Another branch of the same author was adopted meanwhile.
                 self.heads.postpone(&head, now_ms());
                 return Ok(());
             }
@@ -348,7 +349,7 @@ impl Library {
     fn without_effect(&self, batch: Batch, dag: &Dag, cid: Cid, why: &Refused) -> Batch {
         let is_ignored = dag.view().ignored().contains(&cid);
         if !is_ignored && !dag.view().is_reverted(&cid) {
-            // It was taken back once, and that was taken back as well.
+            // It was reverted, but that revert was reverted too.
             return batch;
         }
         tracing::info!(%cid, reason = %why, "an artifact is merged and has no effect here");
@@ -365,7 +366,7 @@ impl Library {
             .audit(audit)
     }
 
-    /// As MO, says what its heads are: others wait for its word on those it did not make.
+    /// As MO, announces its heads. Other nodes adopt a head that the MO did not make only after this.
     pub(super) fn say_heads(&mut self) {
         if self.my_office().is_none() {
             return;
@@ -441,7 +442,7 @@ impl Library {
         self.show();
     }
 
-    /// Lets everybody see the playbook as it is now.
+    /// Publishes a snapshot of the current playbook.
     pub(super) fn show(&mut self) {
         let mut now = snapshot(&self.dag);
         now.trial = self.on_trial();

@@ -1,4 +1,4 @@
-//! As MO: what is ready becomes one revision that joins all heads.
+//! As MO: merges the ready artifacts into one revision that joins all heads.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,14 +25,14 @@ use crate::{
     ports::{Content, Evaluate, EvaluateError},
 };
 
-/// Artifacts in one revision at the most.
+/// Maximum number of artifacts in one revision.
 const MAX_MERGED: usize = 64;
-/// Those of another node among them.
+/// Maximum number of artifacts from any one other node in one revision.
 const MERGED_OF_ONE: usize = 16;
-/// So often the suite is run for the artifacts of one node, where they fail it; what is not judged by then
-/// waits for the next revision. Halving the largest revision down to one artifact takes fewer.
+/// Maximum number of suite runs for one node's failing artifacts. Those not judged by then wait for the next
+/// revision. Bisecting the largest revision down to one artifact takes fewer runs.
 const MOST_SUITES: usize = 16;
-/// After so long it is not run again for them.
+/// Time after which no further suite run starts for one node's artifacts.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// One artifact to merge.
@@ -49,17 +49,17 @@ pub(super) struct Picked {
 struct Choice {
     /// To be merged, in this order.
     picked: Vec<Picked>,
-    /// Refused, or to wait for what they point at.
+    /// Refused, or deferred until their references are known.
     stopped: Vec<(Cid, Refused)>,
-    /// For a person, and why.
+    /// Held for manual review, with the reason.
     held: Vec<(Cid, ReviewCause)>,
 }
 
-/// A merge that runs beside the library.
+/// A merge that runs in the background.
 pub(super) struct Job {
     office: Office,
     picked: Vec<Picked>,
-    /// Judged only: it is tried on a part of the swarm before it is merged.
+    /// Evaluate only: the artifacts go through a canary trial before they are merged.
     trial: bool,
 }
 
@@ -72,22 +72,22 @@ pub(super) struct Finished {
 /// A revision whose blocks are stored.
 #[derive(Default)]
 pub(super) struct Made {
-    /// What the evaluation let through of the job's artifacts.
+    /// The job's artifacts that passed the evaluation.
     kept: BTreeSet<Cid>,
     refused: Vec<(Cid, Refused)>,
     unjudged: BTreeSet<Did>,
     revision: Option<Signed>,
 }
 
-/// What the task suite says of a job's artifacts.
+/// The task suite's verdict on a job's artifacts.
 #[derive(Default)]
 struct Judged<'a> {
-    /// They pass together.
+    /// Artifacts that pass together.
     kept: Vec<&'a Picked>,
     refused: Vec<(Cid, Refused)>,
     /// Nodes that used up their runs of the suite; the rest of their artifacts waits.
     unjudged: BTreeSet<Did>,
-    /// The run that let in what is kept.
+    /// The report of the run that `kept` passed.
     report: Option<Report>,
 }
 
@@ -114,7 +114,7 @@ impl Library {
         }
         let beyond = |cid: &Cid| self.known.get(cid).is_some_and(|term| *term > office.term);
         if self.dag.heads().iter().any(beyond) {
-            // Those who hold it make this node stand again above it.
+            // A head has a higher term. The nodes that hold it will make this node run for a term above it.
             self.failures = self.failures.saturating_add(1);
             return Ok(());
         }
@@ -164,7 +164,7 @@ impl Library {
         self.beside(async move {
             let run = job.run(dag, identity, content, evaluate);
             let result = judging.run_until_cancelled(run).await;
-            // What was given up is begun again after what it made room for.
+            // A cancelled merge restarts after the revert that pre-empted it.
             let result = result.unwrap_or_else(|| Ok(Made::default()));
             Done::Merge(Box::new(Finished { job, result }))
         });
@@ -175,10 +175,10 @@ impl Library {
     fn choose(&self) -> Result<Choice, HiveError> {
         let mut choice = Choice::default();
         let (mut state, mut size) = (self.dag.state(), 0);
-        // A person takes something back: that is a revision of its own, and asks no suite.
+        // A manual revert gets its own revision and skips the suite.
         let undoes = self.ready.values().any(Waiting::reverts);
         let mut order = fair_order(&self.ready);
-        // What was tried, or is to be tried next, is not crowded out by what came since.
+        // Artifacts that passed a trial, or are next for one, go before newer ones.
         order.sort_by_key(|cid| !self.canary.has_begun(cid));
         let mut homes: BTreeMap<Did, usize> = BTreeMap::new();
         for cid in order {
@@ -188,7 +188,7 @@ impl Library {
             if waiting.reverts() != undoes {
                 continue;
             }
-            // Own ones were judged when they were published, and approved ones by a person.
+            // This node's own artifacts were checked when published, and approved ones by a person.
             let own = self.own.contains_key(&cid);
             let artifact = &waiting.artifact;
             let for_a_person = if own {
@@ -241,8 +241,8 @@ impl Library {
         Ok(choice)
     }
 
-    /// The node of `author` that has fewest artifacts in a revision, of which `counts` tells, and rather one
-    /// that does not use up its runs of the suite; the author itself where none is known.
+    /// Picks a node of `author`: preferably one that did not use up its suite runs, then the one with the
+    /// fewest artifacts in `counts`. Returns the author itself if no node is known.
     fn home(&self, author: &Did, counts: &BTreeMap<Did, usize>) -> Did {
         let authors = self.authors();
         let homes = authors.homes(author);
@@ -253,7 +253,7 @@ impl Library {
         fewest.unwrap_or(author).clone()
     }
 
-    /// Takes the made revision in, if this node is still MO.
+    /// Adopts the finished revision, if this node is still MO.
     pub(super) async fn merged(&mut self, finished: Finished) -> Result<(), HiveError> {
         let Finished { job, result } = finished;
         self.merging = false;
@@ -304,7 +304,7 @@ impl Library {
         let merged = revision.body().merged.iter();
         self.write_counted(batch, merged).await?;
         self.install(dag);
-        // What waited for it, such as a head that takes back the same, is looked at again.
+        // Re-check heads that waited for this revision, such as one that reverts the same artifacts.
         self.heads.wake(now_ms());
         self.failures = 0;
         self.outbox.say(Coordination::PlaybookUpdate {
@@ -316,8 +316,8 @@ impl Library {
 }
 
 impl Library {
-    /// A merge took longer than the term it was begun in: what was judged stands, signed under the
-    /// certificate of now.
+    /// Signs a revision again under the current certificate, because the merge outlasted its term. The
+    /// evaluation stays valid.
     fn sign_again(&mut self, job: Job, made: Made, body: Revision) {
         self.merging = true;
         let (identity, content) = (self.identity.clone(), self.content.clone());
@@ -402,9 +402,9 @@ impl Job {
         Ok((cid, signed, bytes))
     }
 
-    /// Evaluates all artifacts together and, where that fails, those of each node by themselves: nobody's
-    /// bad ones keep out those of others. Of one node halves are evaluated, until those are found that keep
-    /// the rest out, or the suite was run [often](MOST_SUITES) or long enough for it.
+    /// Evaluates all artifacts together and, if that fails, each node's separately, so that one node's bad
+    /// artifacts do not block another's. A node's artifacts are bisected until the failing ones are found, or
+    /// until the [run limit](MOST_SUITES) or the time limit is reached.
     async fn judge(
         &self,
         evaluate: &dyn Evaluate,
@@ -449,7 +449,7 @@ impl Job {
 }
 
 impl<'a> Judged<'a> {
-    /// Keeps `part` too if the suite is passed with it, and says otherwise why not.
+    /// Adds `part` to `kept` if the suite passes with it. Otherwise returns the reason.
     async fn add(
         &mut self,
         part: &[&'a Picked],
@@ -468,7 +468,7 @@ impl<'a> Judged<'a> {
                 Err(worse) => Ok(Some(worse.to_string())),
             },
             Err(error) => {
-                // Only where the suite can be run without them now is it for the artifacts.
+                // Blame the artifacts only if the suite runs without them.
                 compare(evaluate, current, current).await?;
                 Ok(Some(error.to_string()))
             }

@@ -1,9 +1,9 @@
 //! Artifacts of this node that nobody merged yet: when they are announced again, and who refused them.
 //! Sans-IO.
 //!
-//! Each announcement goes to the whole swarm, so they become rarer until a new term begins. What
-//! one MO refuses the next may take in; only where several agree is an artifact given up. Where a person
-//! rejected it elsewhere and this node becomes MO, a person here decides.
+//! Each announcement goes to the whole swarm, so they back off until a new term begins. The next MO may
+//! accept what one MO refused, so an artifact is given up only after several refusals. If a person on another
+//! node rejected it and this node becomes MO, this node's reviewer decides.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,10 +15,10 @@ use serde_json::{Value, json};
 const FIRST_MS: u64 = 10_000;
 /// The longest wait between two announcements, milliseconds.
 const LONGEST_MS: u64 = 600_000;
-/// An artifact that so many MOs refused is given up.
+/// Number of MOs that must refuse an artifact before it is given up.
 const REFUSALS: usize = 3;
 
-/// Where an artifact stands that is offered to the MO.
+/// The announcement state of an artifact offered to the MO.
 #[derive(Clone, Debug)]
 pub(super) struct Offered {
     due_ms: u64,
@@ -27,7 +27,7 @@ pub(super) struct Offered {
 }
 
 impl Offered {
-    /// An artifact to be announced at once that these MOs have refused.
+    /// An artifact that is due at once and was already refused by the MOs in `refused_by`.
     pub(super) fn new(refused_by: BTreeSet<Did>) -> Self {
         Self {
             due_ms: 0,
@@ -47,18 +47,18 @@ impl Offered {
         self.wait_ms = self.wait_ms.saturating_mul(2).min(LONGEST_MS);
     }
 
-    /// The MO in office wants to hear of it again at `from_ms`.
+    /// Postpones the next announcement to `from_ms`, when the current MO will consider it again.
     pub(super) fn rest(&mut self, from_ms: u64) {
         self.due_ms = from_ms;
     }
 
-    /// A new term has begun: its MO has heard nothing yet.
+    /// Resets the backoff for a new term, whose MO has received no announcement yet.
     pub(super) fn begin_anew(&mut self) {
         self.due_ms = 0;
         self.wait_ms = FIRST_MS;
     }
 
-    /// `mo` refused it for good. Returns whether others are still to be asked.
+    /// Records a permanent refusal by `mo`. Returns whether the artifact is still offered to other MOs.
     pub(super) fn refused(&mut self, mo: &Did) -> bool {
         self.refused_by.insert(mo.clone());
         self.refused_by.len() < REFUSALS
@@ -70,7 +70,7 @@ impl Offered {
     }
 }
 
-/// Who refused what of the artifacts that are still offered, to be stored.
+/// Which MOs refused each artifact that is still offered, for storage.
 pub(super) fn refusals(own: &BTreeMap<Cid, Offered>) -> Value {
     let refused = own.iter().filter(|(_, offered)| offered.was_refused());
     let named: BTreeMap<String, &BTreeSet<Did>> = refused
@@ -79,7 +79,7 @@ pub(super) fn refusals(own: &BTreeMap<Cid, Offered>) -> Value {
     json!(named)
 }
 
-/// Takes up what [`refusals`] gave, by CID.
+/// Restores the output of [`refusals`], keyed by CID.
 pub(super) fn restore(refusals: Option<Value>) -> BTreeMap<String, BTreeSet<Did>> {
     let refusals = refusals.and_then(|value| serde_json::from_value(value).ok());
     refusals.unwrap_or_default()

@@ -1,19 +1,19 @@
-//! Why artifacts were refused here. An MO says it once; an author that did not hear it, or did not follow that
-//! MO just then, goes on announcing its artifact and is told again. Sans-IO.
+//! Why this node refused artifacts. An MO announces a refusal once. An author that missed it, or did not
+//! follow that MO at the time, keeps announcing its artifact and gets the refusal again. Sans-IO.
 //!
-//! Each word goes to the whole swarm. So from one reminder to the next a refusal is repeated once, and only so
-//! many are for one announcer: nobody makes an MO talk all the time.
+//! Each refusal goes to the whole swarm. So between two reminders a refusal is repeated at most once, and
+//! repeats per announcer are limited: no peer can make an MO flood the swarm.
 
 use std::collections::BTreeMap;
 
 use cid::Cid;
 use pagi_messages::{Did, Gate};
 
-/// Characters of a reason that are kept, here and by the author.
+/// Maximum length of a reason kept by this node and by the author, in characters.
 pub(super) const MAX_CHARS: usize = 500;
-/// Reasons remembered.
+/// Maximum number of reasons remembered.
 const MAX_REASONS: usize = 4096;
-/// Refusals repeated for one announcer from one reminder to the next.
+/// Maximum number of refusals repeated for one announcer between two reminders.
 const REPEATED_FOR_ONE: usize = 16;
 
 /// Reasons by artifact.
@@ -30,12 +30,12 @@ impl Reasons {
         let reason = reason.chars().take(MAX_CHARS).collect();
         self.all.insert(cid, (gate, reason));
         if self.all.len() > MAX_REASONS {
-            // Names are hashes, so it is anybody's.
+            // CIDs are hashes, so this evicts an arbitrary entry.
             self.all.pop_first();
         }
     }
 
-    /// What to say where `from` announces a refused artifact again; none where that was said just now.
+    /// The refusal to resend when `from` announces a refused artifact again. `None` if rate-limited.
     pub(super) fn repeat(&mut self, cid: &Cid, from: &Did) -> Option<(Gate, String)> {
         let reason = self.all.get(cid)?;
         let theirs = self.repeated.values().filter(|one| *one == from).count();
@@ -46,7 +46,7 @@ impl Reasons {
         Some(reason.clone())
     }
 
-    /// It is time for reminders: everything may be repeated again.
+    /// Resets the rate limit; called at each reminder.
     pub(super) fn remind(&mut self) {
         self.repeated.clear();
     }

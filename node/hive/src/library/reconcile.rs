@@ -1,7 +1,7 @@
-//! As MO: the work of a part that was cut off, or of an MO before this one, is joined. What it claims to
-//! have judged counts for nothing here: what the gates for artifacts, the task suite or a person refuse of
-//! it is taken back by the very revision that joins it. So a refusal holds on every node, and nobody keeps
-//! a head of its own, to be joined unseen by whoever is MO next.
+//! As MO: joins a branch made by a network partition or a former MO. The branch's own checks are not trusted:
+//! anything in it that the artifact gates, the task suite or a person refuse is reverted by the same revision
+//! that joins it. A refusal therefore applies on every node, and no node keeps a separate head that the next
+//! MO would join unchecked.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -20,20 +20,20 @@ use crate::{
     ports::Evaluate,
 };
 
-/// So often a suite is run to find what fails it; then all that is left in doubt is taken back.
+/// Maximum number of suite runs to find the failing artifacts. After that all remaining suspects are reverted.
 const MOST_SUITES: usize = 64;
 
 /// What becomes of revisions on probation.
 enum Vetted<'a> {
     /// They are joined; the task suite is next.
     Passed(Box<Joining>),
-    /// They are refused for good.
+    /// They are refused permanently.
     Refused(String),
-    /// Not while this is so.
+    /// They cannot be joined yet, for the given reason.
     NotYet(String),
-    /// It counts what twins say that nobody has announced here yet.
+    /// They contain counts by twins that no node has announced to this one yet.
     Strangers(Vec<Waiting<'a>>),
-    /// A person looks at these first.
+    /// These artifacts need manual review first.
     Review(Vec<Waiting<'a>>),
 }
 
@@ -47,9 +47,9 @@ type Waiting<'a> = (&'a Sealed, ReviewCause);
 pub(super) struct Joining {
     /// The history with the branch.
     dag: Dag,
-    /// What the branch brings and no gate refused.
+    /// The branch's new artifacts that no gate refused.
     new: Vec<Merged>,
-    /// What is refused of it, and why.
+    /// The branch's refused artifacts, with the reasons.
     refused: BTreeMap<Cid, Refused>,
     office: Office,
     identity: SigningIdentity,
@@ -58,15 +58,15 @@ pub(super) struct Joining {
 }
 
 impl Library {
-    /// Whether most of the swarm has this head already, so that an MO without it is the one that is
-    /// behind. An MO that has nothing yet has no say in how many that are.
+    /// Whether most of the swarm already has this head, which means that this MO is the one that is behind.
+    /// An MO with an empty history does not count itself in the total.
     pub(super) fn is_common(&mut self, head: &Cid, more: bool) -> bool {
         let live = self.live.borrow().clone();
         let says = |node: &&Did| self.said.get(*node).is_some_and(|said| said.contains(head));
         let all = live.len() - usize::from(self.dag.is_empty());
         let common = self.common.contains(head) || live.iter().filter(says).count() * 2 > all;
         if common && more {
-            // What is left of it comes in stages.
+            // The rest of its history is fetched in later stages.
             self.common.insert(*head);
         }
         common
@@ -83,7 +83,7 @@ impl Library {
         let mut terms = heads.iter().filter_map(|cid| self.known.get(cid));
         let office = self.my_office();
         let Some(office) = office.filter(|office| terms.all(|term| *term <= office.term)) else {
-            // Whoever is MO next joins it.
+            // The next MO will join it.
             self.heads.postpone(&head, now_ms());
             return Ok(());
         };
@@ -100,7 +100,7 @@ impl Library {
                 self.heads.refuse(head);
                 return self.note(head, &sources, &why).await;
             }
-            // Presence may come later than work.
+            // A twin's presence may arrive after its artifacts.
             Vetted::Strangers(_) if !self.heads.retry(&head, now_ms()) => return Ok(()),
             Vetted::NotYet(why) => (why, Vec::new()),
             Vetted::Strangers(waiting) | Vetted::Review(waiting) => {
@@ -116,8 +116,8 @@ impl Library {
         self.note(head, &sources, &why).await
     }
 
-    /// Whether the author of the newest revision of a branch may add something now: the history grows by a
-    /// branch as it does by artifacts. It is counted when the branch is taken in.
+    /// Whether the author of a branch's newest revision has budget left: a branch grows the history just as
+    /// artifacts do. The budget is charged when the branch is adopted.
     fn may_join(&self, joining: &Joining) -> bool {
         let author = joining.cost.as_ref().map(|(author, _)| author);
         author.is_none_or(|author| self.allowance.has_left(author, now_ms()))
@@ -148,14 +148,15 @@ impl Library {
                 let (cid, artifact, _) = all;
                 let delta = &artifact.body().delta;
                 if dag.view().applied(cid) && !delta.revert.is_empty() {
-                    // Of two claims to it the older one stands: what took it back since would come first.
+                    // The older merge of an artifact wins, so a later revert of this one could be ordered
+                    // before it.
                     return Vetted::Refused(format!("it merges the revert {cid} again"));
                 }
                 if dag.view().applied(cid) {
                     continue;
                 }
                 if let Some(foreign) = self.foreign(&dag, artifact) {
-                    // Whoever was MO once could undo everything.
+                    // Otherwise any former MO could undo everything.
                     return Vetted::NotYet(format!(
                         "it takes back {foreign}, which was not merged there alone: \
                          `pagi playbook revert {foreign}` on the MO's node agrees to it"
@@ -189,8 +190,8 @@ impl Library {
                 return Vetted::Refused(error.to_string());
             }
         }
-        // What a part took back of its own stays taken back, whatever is said of the reason. To bar it from
-        // being learned anywhere is for the MO in office: this one takes it back in its own name.
+        // Artifacts that the branch merged and then reverted stay reverted, whatever the reason. But only the
+        // MO in office may bar them from being learned anywhere, so this MO reverts them in its own name.
         for (by, gone) in dag.view().bars() {
             if !self.dag.view().applied(by) {
                 let why = "the part that had merged it took it back";
@@ -213,7 +214,8 @@ impl Library {
         }
     }
 
-    /// What an artifact takes back that is not the branch's own. `dag` is what came before it.
+    /// The first artifact that `artifact` reverts and that is not the branch's own. `dag` is the history
+    /// before it.
     fn foreign(&self, dag: &Dag, artifact: &Verified<Artifact>) -> Option<Cid> {
         let here = self.dag.view();
         let may_go = |one: &Cid| {
@@ -224,8 +226,8 @@ impl Library {
         reverts.find(|one| !may_go(one)).copied()
     }
 
-    /// What the gates have against an artifact that takes nothing back; what it teaches may have been taken
-    /// back for good. `dag` is what came before it.
+    /// The gates' refusal, if any, of an artifact that is not a revert; its lesson may have been reverted
+    /// permanently. `dag` is the history before it.
     fn refusal(&self, dag: &Dag, artifact: &Verified<Artifact>) -> Option<Refused> {
         let me = self.identity.did();
         let refused = gates::check(dag.view(), artifact, &self.ethics, me).err();
@@ -234,8 +236,8 @@ impl Library {
 }
 
 impl Joining {
-    /// Asks the task suite, and makes the revision that joins the branch and takes back what was refused
-    /// of it. None where nothing was: the next merge joins the branch.
+    /// Runs the task suite, and makes the revision that joins the branch and reverts its refused artifacts.
+    /// `None` if nothing was refused: the next merge then joins the branch.
     pub(super) async fn settle(
         mut self,
         evaluate: Option<&dyn Evaluate>,
@@ -271,8 +273,8 @@ impl Joining {
         }))
     }
 
-    /// Runs the suite with all that is new and, where a task fails, with halves of it, until those are
-    /// found that keep the rest out. It was let in where it was made; here it must do no harm.
+    /// Runs the suite with all new artifacts and, if a task fails, bisects them to find the cause. They were
+    /// already accepted in their own branch, so here they only have to do no harm.
     async fn judge(
         &mut self,
         evaluate: &dyn Evaluate,
@@ -296,7 +298,7 @@ impl Joining {
                     Some(goal) => format!("{goal:?} fails with it"),
                 },
                 Err(error) => {
-                    // Only where the suite can be run without them is it for the artifacts.
+                    // Blame the artifacts only if the suite runs without them.
                     compare(evaluate, current, current).await?;
                     error.to_string()
                 }
@@ -313,7 +315,7 @@ impl Joining {
         Ok(())
     }
 
-    /// An artifact of this node that takes others back.
+    /// Creates an artifact of this node that reverts `others`.
     fn taking_back(&self, others: &[Cid]) -> Result<Sealed, HiveError> {
         let artifact = Artifact {
             twin_id: "node".into(),

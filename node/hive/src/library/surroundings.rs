@@ -18,7 +18,7 @@ impl Library {
         }
         let now = now_ms();
         if let Some(office) = &standing.office {
-            // It may have said so before it was known as the MO.
+            // The MO may have announced its heads before this node knew it was the MO.
             for head in self.said.get(&office.mo).into_iter().flatten() {
                 self.heads.offer_by_mo(*head, &office.mo, now);
             }
@@ -72,7 +72,7 @@ impl Library {
         Ok(())
     }
 
-    /// Announces own artifacts that nobody merged yet, and counts who has been here for long.
+    /// Announces this node's unmerged artifacts, and records long-lived nodes as members.
     pub(super) async fn remind(&mut self) -> Result<(), HiveError> {
         self.reasons.remind();
         let now = now_ms();

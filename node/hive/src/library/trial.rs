@@ -1,6 +1,5 @@
-//! Canary trials: as MO, artifacts are tried on a part of the swarm before they are merged; as anybody,
-//! this node tries them or not, and reports how its goals end. The rules are in
-//! [`pagi_playbook::canary`].
+//! Canary trials. The MO tests artifacts on a part of the swarm before it merges them. Every node, in the
+//! test cohort or not, reports the outcomes of its goals. The rules are in [`pagi_playbook::canary`].
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -27,25 +26,25 @@ use crate::{
     gates::{self, Refused},
 };
 
-/// Artifacts in one trial at the most.
+/// Maximum number of artifacts in one trial.
 const MOST_TRIED: usize = 64;
-/// Goals remembered from before a trial.
+/// Maximum number of goal outcomes remembered from before a trial.
 const PAST: usize = 4 * MOST_OF_ONE as usize;
-/// The longest a trial may be announced for.
+/// Maximum duration of an announced trial, in milliseconds.
 const LONGEST_MS: u64 = 24 * 3_600_000;
 /// After a report the MO waits this long for more before it decides.
 const LOOK_EVERY_MS: u64 = 500;
-/// Reports of one's own trial are sent this often at the most.
+/// Minimum interval between this node's trial reports.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
 
-/// Where this node stands with trials.
+/// This node's trial state.
 pub(super) struct Canary {
     config: Option<Config>,
     /// As MO: the trial under way.
     running: Option<Running>,
-    /// As MO: artifacts that a trial let through.
+    /// As MO: artifacts that passed a trial.
     promoted: BTreeSet<Cid>,
-    /// As MO: artifacts of a trial that showed harm, in halves, to be tried apart.
+    /// As MO: the halves of a harmful trial's artifacts, to be tried separately.
     halves: VecDeque<BTreeSet<Cid>>,
     /// The trial this node is part of.
     part: Option<Part>,
@@ -55,7 +54,7 @@ pub(super) struct Canary {
 
 struct Running {
     trial: Trial,
-    /// When to decide next, milliseconds: each look goes through all reports.
+    /// When to decide next, in milliseconds. Limited because each decision scans all reports.
     look_ms: u64,
 }
 
@@ -71,7 +70,7 @@ struct Part {
     office: Office,
     offer: Offer,
     cohort: bool,
-    /// What is tried here; none yet, or never, where this node is of the rest.
+    /// The artifacts that this node tests. `None` until they are fetched, and always outside the cohort.
     tried: Option<Vec<(Cid, Verified<Artifact>)>>,
     fetching: bool,
     before: Outcomes,
@@ -80,7 +79,7 @@ struct Part {
     unsaid: bool,
 }
 
-/// What is to be tried was fetched, or not.
+/// The result of fetching a trial's artifacts.
 pub(super) struct Fetched {
     trial: Cid,
     artifacts: Vec<(Cid, Verified<Artifact>)>,
@@ -133,7 +132,8 @@ impl Canary {
         Cleared::Try(picked.clone())
     }
 
-    /// The trial of these begins. Until then a half stays the next one: what judges it may be given up.
+    /// Marks the start of a trial of `artifacts`. A half stays queued until then, because its evaluation may
+    /// be cancelled.
     fn begins(&mut self, artifacts: &BTreeSet<Cid>) {
         let next = self.halves.front();
         if next.is_some_and(|half| artifacts.is_subset(half)) {
@@ -141,7 +141,7 @@ impl Canary {
         }
     }
 
-    /// Whether a trial let this artifact through, or found harm beside it and is to look again.
+    /// Whether this artifact passed a trial, or is in the next half of a harmful trial to be tried again.
     pub(super) fn has_begun(&self, cid: &Cid) -> bool {
         let next = self.halves.front();
         self.promoted.contains(cid) || next.is_some_and(|half| half.contains(cid))
@@ -157,7 +157,7 @@ impl Canary {
         self.running.as_ref().map(|running| running.look_ms)
     }
 
-    /// Artifacts that are merged or refused need nothing more.
+    /// Drops the trial state of artifacts that are merged or refused.
     pub(super) fn settled(&mut self, is_settled: impl Fn(&Cid) -> bool) {
         self.promoted.retain(|cid| !is_settled(cid));
         if self
@@ -182,7 +182,7 @@ impl Library {
         Some(say.map_or(decide, |say| say.min(decide)))
     }
 
-    /// As MO, opens a trial of judged artifacts. Where the swarm has become too small they are cleared.
+    /// As MO, opens a trial of evaluated artifacts. If the swarm has become too small, promotes them without one.
     pub(super) async fn open_trial(
         &mut self,
         office: Office,
@@ -217,7 +217,7 @@ impl Library {
         Ok(())
     }
 
-    /// As MO, says again what is tried: not everybody heard it, and some came later.
+    /// As MO, announces the trial again, for nodes that missed it or joined later.
     pub(super) fn announce_trial(&mut self) {
         let Some(running) = &self.canary.running else {
             return;
@@ -232,7 +232,7 @@ impl Library {
         });
     }
 
-    /// The MO says that it tries something.
+    /// Handles the MO's announcement of a trial.
     pub(super) async fn trial_announced(
         &mut self,
         offer: Offer,
@@ -258,7 +258,7 @@ impl Library {
         Ok(())
     }
 
-    /// This node is part of a trial, on the side its lot says.
+    /// Joins a trial, in the cohort or the control group as the draw decides.
     fn take_part(&mut self, offer: Offer, office: &Office) {
         let cohort = offer.is_cohort(self.identity.did());
         let mut before = Outcomes::default();
@@ -281,8 +281,7 @@ impl Library {
         self.fetch_tried();
     }
 
-    /// Fetches what this node is to try. Where a person decides what the node takes in, nothing is
-    /// tried, and nothing reported.
+    /// Fetches the artifacts that this node is to test. Under manual review it tests and reports nothing.
     fn fetch_tried(&mut self) {
         let manual = self.review == Review::Manual;
         let part = self.canary.part.as_mut();
@@ -312,7 +311,7 @@ impl Library {
         });
     }
 
-    /// What is to be tried is here: it passes this node's own gates, or it is not tried.
+    /// Handles a trial's fetched artifacts. They are tested only if they pass this node's own gates.
     pub(super) async fn trial_fetched(&mut self, fetched: Fetched) -> Result<(), HiveError> {
         let Fetched { trial, artifacts } = fetched;
         let Some(part) = self.canary.part.as_mut() else {
@@ -331,7 +330,7 @@ impl Library {
             if reverts || refused.is_some() {
                 let why = refused.map_or("a revert is not tried".into(), |why| why.to_string());
                 tracing::warn!(%cid, %why, "not tried: this node's own gates refuse it");
-                // Not asked for again.
+                // Leave the flag set, so that they are not fetched again.
                 part.fetching = true;
                 return Ok(());
             }
@@ -351,7 +350,7 @@ impl Library {
         Ok(())
     }
 
-    /// The playbook with what is tried here; none where nothing is.
+    /// The playbook plus the artifacts that this node is testing. `None` if there are none.
     pub(super) fn on_trial(&self) -> Option<Arc<State>> {
         let tried = self.canary.part.as_ref()?.tried.as_ref()?;
         let all = tried.iter().map(|(cid, artifact)| merged(*cid, artifact));
@@ -367,7 +366,7 @@ impl Library {
             }
             return;
         };
-        // The cohort speaks of what it tried, or not at all.
+        // A cohort node reports only goals that ran with the trial's artifacts.
         if part.cohort && part.tried.is_none() {
             return;
         }
@@ -378,7 +377,7 @@ impl Library {
         }
     }
 
-    /// Tells the MO how goals end here.
+    /// Reports this node's goal outcomes to the MO.
     fn say_outcomes(&mut self) {
         let me = self.identity.did().clone();
         let Some(part) = self.canary.part.as_mut().filter(|part| part.unsaid) else {
@@ -399,20 +398,20 @@ impl Library {
         });
     }
 
-    /// As MO, hears how goals of `from` end.
+    /// As MO, records the goal outcomes reported by `from`.
     pub(super) fn outcomes_heard(&mut self, trial: Cid, from: &Did, report: Report) {
         if let Some(running) = &mut self.canary.running {
             running.report(&trial, from, report);
         }
     }
 
-    /// Ends what has lost its office or its time, reports, and decides as MO.
+    /// Ends trials that expired or whose MO left office, sends due reports and, as MO, decides the trial.
     pub(super) async fn trials(&mut self) -> Result<(), HiveError> {
         let office = self.office.borrow().clone();
         let (mine, now) = (self.my_office(), now_ms());
         let canary = &mut self.canary;
         if mine.is_none() {
-            // The next MO tries for itself.
+            // The next MO runs its own trials.
             canary.running = None;
             canary.promoted.clear();
             canary.halves.clear();
@@ -467,7 +466,7 @@ impl Library {
             self.announced.refuse(one);
             return self.refuse(one, Refused::new(Gate::Canary, reason)).await;
         }
-        // Which of them it was is found by trying halves.
+        // Bisect to find the harmful artifact.
         let (first, second) = offer.artifacts.split_at(offer.artifacts.len() / 2);
         for half in [first, second] {
             self.canary.halves.push_back(half.iter().copied().collect());
@@ -475,8 +474,7 @@ impl Library {
         Ok(())
     }
 
-    /// As MO, ends the trial of an artifact that was refused. What was tried beside it is still to be
-    /// merged, so it is tried again without it.
+    /// As MO, ends the trial of a refused artifact. The trial's other artifacts are tried again without it.
     pub(super) fn end_trial_of(&mut self, cid: &Cid) {
         self.canary.promoted.remove(cid);
         let tries = |running: &mut Running| running.trial.offer().artifacts.contains(cid);

@@ -1,4 +1,4 @@
-//! Peers that are not let in yet: asked, let in, sent away.
+//! The admission handshake: asks, admits and refuses pending peers.
 
 use std::time::Duration;
 
@@ -78,7 +78,7 @@ impl Keeper {
         Ok(())
     }
 
-    /// A node is in: the network may serve it.
+    /// Tells the network layer that it may serve an admitted node.
     pub(super) async fn admitted(&mut self, did: &Did) {
         let Ok(peer) = did.peer_id() else { return };
         if let Err(error) = self.swarm.admit(&peer).await {
@@ -94,7 +94,8 @@ impl Keeper {
         }
     }
 
-    /// Once both have let each other in: say hello, and make up for what one of them missed.
+    /// Once both nodes have admitted each other, notifies `neighbours` and fetches the peer's notices if they
+    /// differ.
     pub(super) fn acquainted(&mut self, did: &Did) {
         let digest = self.digest();
         let Some(guest) = self.pending.guest(did) else {
@@ -112,7 +113,7 @@ impl Keeper {
         }
     }
 
-    /// Tells a peer that it is not let in, disconnects it, and keeps it away for a while.
+    /// Tells a peer that it is refused, disconnects it, and bans it for a while.
     pub(super) async fn send_away(&mut self, did: &Did, reason: &str, told: bool) {
         let news = self.pending.leaving(did, now_ms());
         let ban_ms = self.refused.note(did, reason, now_ms());
@@ -120,13 +121,13 @@ impl Keeper {
             return;
         }
         tracing::warn!(%did, reason, "not let in");
-        // Anybody can knock, and under a new name each time.
+        // Anybody can cause such a record, with a new identity each time.
         let record = record("admitted", "refused", did, json!({"reason": reason}));
         self.log(Batch::new().audit(record).by_outsiders()).await;
         self.part(did, reason, told, Duration::from_millis(ban_ms));
     }
 
-    /// A member is one no more.
+    /// Expels a member.
     pub(super) async fn put_out(&mut self, did: &Did, reason: &Refusal) {
         let text = reason.to_string();
         self.pending.leaving(did, now_ms());

@@ -1,4 +1,4 @@
-//! What the user sees of the gate, and takes back through it.
+//! The user's operations on the gate: status and revocation.
 
 use pagi_api::{
     ApiError,

@@ -52,7 +52,7 @@ impl Task {
         }
     }
 
-    /// Looks which of the nodes are let in by now.
+    /// Updates which peers are members.
     pub(super) fn meet(&mut self, swarm: &Arc<dyn Swarm>) {
         let mut here = vec![self.own.clone()];
         for (peer_id, peer) in &mut self.peers {
@@ -102,7 +102,7 @@ impl Task {
         match encoded {
             Ok(bytes) => {
                 self.counts.sync_answered.one();
-                // Its connection may be gone.
+                // The requester may have disconnected.
                 let _ = reply.send(bytes);
             }
             Err(error) => tracing::error!(%error, "an answer could not be encoded"),
@@ -184,7 +184,7 @@ impl Task {
                     let first = peer.done == 0;
                     peer.done = peer.done.max(to);
                     if first {
-                        // What was too young now is not any more in a moment.
+                        // Compare again soon, to cover the messages that were too recent for this session.
                         peer.due = Some(Instant::now() + BUSY);
                     }
                 }
@@ -205,7 +205,7 @@ impl Task {
         self.next = self.next.min(Instant::now() + BUSY);
     }
 
-    /// Takes an answer of the other node.
+    /// Handles an answer from the session's peer.
     pub(super) fn answered(&mut self, bytes: &[u8], swarm: &Arc<dyn Swarm>) {
         let Some((peer_id, session)) = &mut self.session else {
             return;
@@ -234,7 +234,7 @@ impl Task {
                 self.ask(swarm);
             }
             Ok(messages) => {
-                // What is missing here may be missing for a reason that lasts: look again soon.
+                // The cause of the missing messages may persist, so compare again soon.
                 self.soon();
                 self.judge(messages, swarm);
             }
@@ -247,12 +247,13 @@ impl Task {
         }
     }
 
-    /// Has judged what came, beside the task.
+    /// Validates and applies fetched messages in the background.
     pub(super) fn judge(&mut self, messages: Vec<(Key, Vec<u8>)>, swarm: &Arc<dyn Swarm>) {
         let mut new = Vec::new();
         for (key, data) in messages {
             if !swarm.has(&key.0) {
-                // It may be in without this node having heard of it: then it is asked for again.
+                // The author may be a member that this node does not know yet. If so, the message is fetched
+                // again.
                 self.counts.sync_refused.one();
                 continue;
             }
@@ -279,7 +280,7 @@ impl Task {
                         synced: true,
                     }
                 })
-                // Their writes share commits.
+                // Run concurrently, so that their writes share commits.
                 .buffered(JUDGED_AT_ONCE);
             while let Some(settled) = settled.next().await {
                 if back.send(settled).await.is_err() {

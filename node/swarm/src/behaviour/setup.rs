@@ -141,7 +141,7 @@ impl NodeBehaviour {
     }
 }
 
-/// The swarm's protocols, and the public DHT where the node is in it.
+/// Builds the swarm's protocols, and the public DHT if the node joins it.
 fn protocols(keypair: &Keypair, setup: &Setup, known: Known) -> io::Result<Net> {
     let (names, limits, gated) = (&setup.names, &setup.limits, setup.gated);
     let blocks = bitswap::Behaviour::new(
@@ -248,33 +248,32 @@ pub(super) fn gossip(
         .heartbeat_interval(Duration::from_secs(1))
         // Own messages go to every subscriber at once, mesh or not.
         .flood_publish(true)
-        // A verdict may take as long as a message stays in this history: about ten seconds.
-        // A node of a small swarm is connected with everybody, and whom own messages reach at once need
-        // not be told by many. What the mesh loses is asked for.
+        // A verdict may take as long as a message stays in the history (`history_length`): about ten
+        // seconds. The mesh can be small: in a small swarm all nodes are connected, so a message reaches
+        // them directly and few need to forward it. Messages that the mesh loses are requested.
         .mesh_n(4)
         .mesh_n_low(3)
         .mesh_n_high(6)
-        // An own message that comes back is turned away by `events.rs`. gossipsub would hold it against
-        // the peer that brings it; but an honest one that just came takes in, and passes on, whatever
-        // an attacker repeats to it.
+        // `events.rs` drops this node's own messages when they come back. gossipsub would penalise the
+        // forwarder, but an honest peer that has just joined accepts and forwards whatever an attacker
+        // replays to it.
         .allow_self_origin(true)
-        // What one packet may make a node check.
+        // Limits the validation work that one packet can cause.
         .max_messages_per_rpc(Some(64))
         .history_length(10)
-        // gossipsub says "I have it" to its whole mesh for every copy that arrives, duplicates too:
-        // for small messages that costs more than the copies it saves.
+        // gossipsub sends IDONTWANT to its whole mesh for every copy that arrives, duplicates too. For
+        // small messages that costs more than the copies it saves.
         .idontwant_message_size_threshold(32 * 1024)
         .history_gossip(3)
-        // Each message is announced three times over: to few at once is enough.
+        // Each message is announced three times, so a few peers each time are enough.
         .gossip_lazy(2)
         .gossip_factor(0.1)
-        // What is asked for at once must fit into the queue of the one who is asked.
+        // All messages requested at once must fit into the responding peer's send queue.
         .max_ihave_length(SEND_QUEUE / 4)
         .duplicate_cache_time(Duration::from_secs(limits.duplicate_seconds.into()))
         .connection_handler_queue_len(SEND_QUEUE)
-        // Never discard a queued message for its age: gossipsub does not give its place in the
-        // queue back, and a queue that lost its places stays "full" for good. `pace.rs` keeps the
-        // queues short instead.
+        // Never expire a queued message: gossipsub does not free its queue slot, and a queue that has
+        // leaked its slots stays "full" forever. `pace.rs` keeps the queues short instead.
         .publish_queue_duration(Duration::from_secs(3600))
         .forward_queue_duration(Duration::from_secs(3600))
         .build()
@@ -292,8 +291,8 @@ pub(super) fn gossip(
     Ok(gossip)
 }
 
-/// Polls without tokio's budget: under a flood the task goes on and on, and channels held to the budget
-/// would stay shut all the while.
+/// Polls outside tokio's cooperative budget. Under a flood the task does not yield, so channels subject to
+/// the budget would stay pending the whole time.
 pub(super) fn unbudgeted<T>(
     cx: &mut Context<'_>,
     poll: impl FnMut(&mut Context<'_>) -> Poll<T>,
@@ -301,8 +300,8 @@ pub(super) fn unbudgeted<T>(
     std::pin::pin!(tokio::task::unconstrained(std::future::poll_fn(poll))).poll(cx)
 }
 
-/// Packets a peer may send, given what it may publish on one topic: several topics, what it passes on
-/// and what gossip needs besides.
+/// The packet rate allowed per peer, derived from the publish rate for one topic. Leaves room for several
+/// topics, forwarded messages and control traffic.
 pub(super) fn packets(rate: Rate) -> Rate {
     Rate {
         per_second: rate.per_second.saturating_mul(8).max(100),
@@ -310,7 +309,7 @@ pub(super) fn packets(rate: Rate) -> Rate {
     }
 }
 
-/// A rate that stays below another one, whatever the jitter on the way.
+/// A rate far enough below `rate` that network jitter does not push it over.
 pub(super) fn below(rate: Rate) -> Rate {
     let cut = |n: u32| (n - n / 5).max(1);
     Rate {
@@ -319,7 +318,7 @@ pub(super) fn below(rate: Rate) -> Rate {
     }
 }
 
-/// Nodes that keep a record of the DHT, and that a look-up ends with.
+/// DHT replication factor: the number of nodes that store a record, and that a look-up returns.
 pub(super) const REPLICAS: NonZeroUsize = NonZeroUsize::new(8).unwrap();
 
 /// The swarm's DHT, as a server unless nobody can reach this node: it is a DHT of this swarm's nodes
@@ -328,17 +327,17 @@ pub(super) fn dht(local: PeerId, names: &Names, gated: bool) -> kad::Behaviour<M
     let mut config = kad::Config::new(names.kad.clone());
     config
         .set_query_timeout(Duration::from_secs(30))
-        // Who looks something up connects with so many, and a node that joins looks itself up.
+        // A look-up connects to this many nodes, and every joining node looks itself up.
         .set_replication_factor(REPLICAS)
-        // What is kept is looked at before, see `dht.rs`.
+        // Records are validated before they are stored, see `dht.rs`.
         .set_record_filtering(kad::StoreInserts::FilterBoth)
         .set_periodic_bootstrap_interval(Some(Duration::from_secs(300)));
     if gated {
-        // Strangers stay out of the routing table: only those let in are added.
+        // Only admitted peers are added to the routing table.
         config.set_kbucket_inserts(kad::BucketInserts::Manual);
     }
     let store = MemoryStoreConfig {
-        // What others bring is counted in `quota.rs`; what is this node's own always fits.
+        // `quota.rs` limits the records of other peers; this node's own always fit.
         max_records: usize::MAX,
         max_value_bytes: whereabouts::MAX_BYTES + 1,
         max_provided_keys: usize::MAX,

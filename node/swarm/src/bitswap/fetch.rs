@@ -1,9 +1,10 @@
 //! Whom to ask for the blocks this node wants. Pure: time comes in as an argument, entries for the
 //! peers' wantlists go out.
 //!
-//! A block is asked for at a peer that is said to have it, or that delivered another one just now. When
-//! that does not help at once, all connected peers are asked whether they have it, and the first that
-//! does is asked for it; the others stand by. A peer that does not deliver is not waited for alone.
+//! A block is first requested from one peer that is expected to have it or recently delivered another
+//! block. If that does not succeed quickly, all connected peers are asked whether they have it. The block
+//! is requested from the first that does; the others are fallbacks. If a peer is slow, the next one is
+//! asked as well.
 
 use std::{
     collections::{HashMap, HashSet, VecDeque},
@@ -16,21 +17,21 @@ use libp2p::PeerId;
 use super::message::{Ask, Entry};
 use crate::blocks::v1;
 
-/// Head start of a peer that is asked alone.
+/// Head start of the first peer asked, before all peers are asked.
 const ALONE: Duration = Duration::from_millis(300);
 /// How long one peer is waited for before the next is asked too.
 const SLOW: Duration = Duration::from_secs(5);
-/// How long a peer that delivered is asked first.
+/// How long a peer is preferred after it delivered a block.
 const FRESH: Duration = Duration::from_secs(30);
-/// Pause before everybody is asked anew, at first and at most.
+/// Initial delay before all peers are asked again. It doubles up to `AGAIN_MOST`.
 const AGAIN: Duration = Duration::from_secs(15);
 const AGAIN_MOST: Duration = Duration::from_secs(120);
-/// Pause after a message that did not go out.
+/// Retry delay after a failed send.
 const RETRY: Duration = Duration::from_secs(1);
-/// How long what was taken back may still come.
+/// How long after a cancel a block still counts as requested.
 const LATE: Duration = Duration::from_secs(60);
 
-/// What a block was that came.
+/// Classification of a received block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Received {
     /// Asked for, and the first copy.
@@ -41,7 +42,7 @@ pub(crate) enum Received {
     Unasked,
 }
 
-/// The blocks wanted, and what the peers said to it.
+/// The wanted blocks, and the peers' responses.
 #[derive(Debug, Default)]
 pub(crate) struct Fetcher {
     wants: HashMap<Cid, Want>,
@@ -50,15 +51,16 @@ pub(crate) struct Fetcher {
 
 #[derive(Debug)]
 struct Want {
-    /// The CID as it was asked for; the maps go by version 1.
+    /// The CID as requested; the maps are keyed by its version 1 form.
     wire: Cid,
     named: Vec<PeerId>,
     asked: HashMap<PeerId, Asked>,
-    /// When to ask everybody; `None` when it was done.
+    /// When to ask all peers; `None` once they have been asked.
     everybody: Option<Instant>,
-    /// Whether somebody was given a head start; there is one only.
+    /// Whether a peer got the head start. Only one peer gets it.
     alone: bool,
-    /// Who said no in this round, and is not asked again whatever else it says.
+    /// Peers that denied having the block in this round. Limits how often a peer that changes its answer is
+    /// asked.
     refused: HashSet<PeerId>,
     again: Instant,
     pause: Duration,
@@ -66,15 +68,15 @@ struct Want {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Asked {
-    /// Whether it has it.
+    /// The peer was asked whether it has the block.
     Have,
-    /// It does.
+    /// The peer has the block.
     Has,
-    /// It does not.
+    /// The peer does not have the block.
     HasNot,
-    /// For the block, at this time.
+    /// The block was requested at this time.
     Block(Instant),
-    /// For the block, some time ago.
+    /// The block was requested and is overdue.
     Slow,
 }
 
@@ -89,17 +91,17 @@ impl Want {
 #[derive(Debug, Default)]
 struct Peer {
     out: VecDeque<Entry>,
-    /// What it was asked for and has not delivered, with the time when it was taken back.
+    /// Blocks requested from the peer and not delivered, each with the time of its cancel, if any.
     open: HashMap<Cid, Option<Instant>>,
     delivered: Option<Instant>,
-    /// When to ask again after a message that did not go out.
+    /// When to retry after a failed send.
     retry: Option<Instant>,
-    /// The next message says all that is wanted, for nobody knows what of the last one arrived.
+    /// The next message carries the full wantlist, because it is unknown how much of the last one arrived.
     anew: bool,
 }
 
 impl Fetcher {
-    /// Wants a block, which the `named` peers are said to have.
+    /// Adds a want for a block that the `named` peers are expected to have.
     pub(crate) fn want(&mut self, cid: &Cid, named: &[PeerId], now: Instant) {
         let key = v1(cid);
         let want = self.wants.entry(key).or_insert_with(|| Want {
@@ -120,7 +122,7 @@ impl Fetcher {
         self.begin(key, now);
     }
 
-    /// Asks one peer alone, where one is likely to have it; else all.
+    /// Asks a single peer if one is likely to have the block; otherwise asks all.
     fn begin(&mut self, key: Cid, now: Instant) {
         let Some(want) = self.wants.get_mut(&key) else {
             return;
@@ -176,8 +178,8 @@ impl Fetcher {
             return;
         };
         want.asked.insert(peer, what);
-        // One entry for each block, the stronger one; one that takes it back gives way, for others would
-        // heed that alone.
+        // Keep one entry per block, the stronger request. A queued cancel is dropped, because other
+        // implementations would act on the cancel only.
         let block = |entry: &Entry| entry.cid == want.wire && entry.ask == Ask::Block;
         let ask = match what {
             Asked::Block(_) => Ask::Block,
@@ -192,12 +194,12 @@ impl Fetcher {
         });
     }
 
-    /// Wants a block no longer.
+    /// Cancels the want for a block.
     pub(crate) fn unwant(&mut self, cid: &Cid, now: Instant) {
         let Some(want) = self.wants.remove(&v1(cid)) else {
             return;
         };
-        // Also of those that have not got it: they would send it when they get it.
+        // Also cancel at peers that lack the block: they would send it once they get it.
         for peer in want.asked.keys() {
             self.take_back(peer, want.wire, now);
         }
@@ -218,7 +220,7 @@ impl Fetcher {
         }
     }
 
-    /// A peer can be asked.
+    /// Records that a peer is available.
     pub(crate) fn peer_up(&mut self, peer: PeerId, now: Instant) {
         self.peers.entry(peer).or_default().retry = None;
         let due = |want: &Want| !want.asked.contains_key(&peer);
@@ -237,17 +239,17 @@ impl Fetcher {
         }
     }
 
-    /// A peer can be asked no longer.
+    /// Records that a peer is no longer available.
     pub(crate) fn peer_down(&mut self, peer: &PeerId, now: Instant) {
         if self.peers.remove(peer).is_some() {
             self.forget(peer, now);
         }
     }
 
-    /// A message to a peer did not go out.
+    /// Records that sending a message to a peer failed.
     pub(crate) fn lost(&mut self, peer: &PeerId, now: Instant) {
         if let Some(state) = self.peers.get_mut(peer) {
-            // All that was asked and is not taken back is asked anew, and the list replaced.
+            // Request all uncancelled wants again, replacing the peer's copy of the wantlist.
             state.out.clear();
             state.anew = true;
             for taken_back in state.open.values_mut() {
@@ -270,7 +272,7 @@ impl Fetcher {
         }
     }
 
-    /// Asks the next peer that has the block; everybody where nobody is known to have it.
+    /// Asks the next peer that has the block, or all peers if none is known to have it.
     fn next(&mut self, key: Cid, now: Instant) {
         let Some(want) = self.wants.get(&key) else {
             return;
@@ -292,13 +294,13 @@ impl Fetcher {
         let Some(want) = self.wants.get_mut(&key) else {
             return;
         };
-        // Nobody who was not asked has a say.
+        // Ignore peers that were not asked.
         let Some(asked) = want.asked.get_mut(peer) else {
             return;
         };
         match (there, *asked) {
             (true, Asked::Block(_) | Asked::Slow) => return,
-            // Who goes on saying yes and no is not asked each time.
+            // A peer that keeps alternating between yes and no is not asked each time.
             (true, _) if want.refused.contains(peer) && *asked != Asked::HasNot => return,
             (true, _) => *asked = Asked::Has,
             (false, Asked::HasNot) => return,
@@ -308,7 +310,7 @@ impl Fetcher {
         self.next(key, now);
     }
 
-    /// A block came, which fits its CID.
+    /// Records a received block that matches its CID.
     pub(crate) fn block(&mut self, peer: &PeerId, cid: &Cid, now: Instant) -> Received {
         let key = v1(cid);
         let state = self.peers.get_mut(peer);
@@ -329,7 +331,7 @@ impl Fetcher {
         Received::Wanted
     }
 
-    /// What is due by the clock; to be called a few times a second.
+    /// Handles timeouts and retries. Call it a few times a second.
     pub(crate) fn tick(&mut self, now: Instant) {
         let mut back = Vec::new();
         for (id, peer) in &mut self.peers {
@@ -371,7 +373,7 @@ impl Fetcher {
         }
     }
 
-    /// The peers that have something to be told.
+    /// The peers with wantlist entries waiting to be sent.
     pub(crate) fn dirty(&self) -> Vec<PeerId> {
         let dirty = self.peers.iter().filter(|(_, peer)| !peer.out.is_empty());
         dirty.map(|(id, _)| *id).collect()

@@ -1,8 +1,7 @@
 //! The streams of one connection: reads one message at a time, writes one at a time.
 //!
-//! What arrives is read only as fast as it is taken: of one connection never more than [`SHARE`] bytes
-//! are held, those included that the behaviour has not looked at yet. A peer that sends without end
-//! waits in its own socket.
+//! Reading applies backpressure: at most [`SHARE`] bytes are held per connection, including messages that
+//! the behaviour has not processed yet. A peer that keeps sending blocks on its own socket.
 
 use std::collections::VecDeque;
 use std::io;
@@ -29,13 +28,13 @@ use crate::content::wire::put_varint;
 const PROTOCOL: StreamProtocol = StreamProtocol::new("/ipfs/bitswap/1.2.0");
 /// Longest message read, in bytes; Kubo's own bound.
 const MAX_MESSAGE: usize = 4 * 1024 * 1024;
-/// Bytes of messages read at once on one connection.
+/// Maximum bytes of inbound messages held per connection.
 const SHARE: usize = MAX_MESSAGE;
-/// Streams of a connection that are read. Kubo opens one for each message.
+/// Maximum inbound streams per connection. Kubo opens one for each message.
 const MAX_STREAMS: usize = 64;
-/// Read at once.
+/// Bytes per read.
 const CHUNK: usize = 64 * 1024;
-/// How long a message may take once its length has come, or until it is written.
+/// Timeout for reading a message after its length prefix, and for writing a message.
 const MESSAGE_TIME: Duration = Duration::from_secs(60);
 
 /// A message ready to be written.
@@ -54,25 +53,25 @@ impl std::fmt::Debug for Frame {
     }
 }
 
-/// What a connection is told.
+/// Commands from the behaviour to a connection.
 #[derive(Debug)]
 pub(crate) enum ToConnection {
-    /// To write this.
+    /// Write this frame.
     Write(Frame),
-    /// To read from now on.
+    /// Start reading.
     Listen,
 }
 
-/// What a connection tells.
+/// Events from a connection to the behaviour.
 #[derive(Debug)]
 pub(crate) enum FromConnection {
-    /// A message came; its bytes count until the permit is dropped.
+    /// A message arrived. Its bytes count against [`SHARE`] until the permit is dropped.
     Received(Message, OwnedSemaphorePermit),
-    /// Something that is no message, or wants far too much.
+    /// The peer sent an invalid message, or one with too many entries.
     Malformed(Malformed),
-    /// The last frame is on its way.
+    /// The last frame was written.
     Sent,
-    /// The last frame did not get out.
+    /// Writing the last frame failed.
     Failed,
     /// The peer does not speak bitswap.
     Unsupported,
@@ -91,7 +90,7 @@ pub(crate) struct Handler {
     inbound: SelectAll<Messages>,
     share: Arc<Semaphore>,
     max_entries: usize,
-    /// Whether anything is read. What a peer sends before waits at its end.
+    /// Whether reading is enabled. Until then, the peer's data stays unread in the streams.
     listens: bool,
     outbound: Outbound,
     frame: Option<Frame>,
@@ -99,7 +98,8 @@ pub(crate) struct Handler {
 }
 
 impl Handler {
-    /// Reads messages of at most `max_entries` entries, at once or when it is told.
+    /// A handler for messages of at most `max_entries` entries. Unless `listens` is set, it starts reading
+    /// only after [`ToConnection::Listen`].
     pub(crate) fn new(max_entries: usize, listens: bool) -> Self {
         Handler {
             inbound: SelectAll::new(),
@@ -141,7 +141,7 @@ fn messages(stream: Stream, share: Arc<Semaphore>, most: usize) -> Messages {
             };
             let bytes = u32::try_from(length).ok()?;
             let permit = share.acquire_many_owned(bytes).await.ok()?;
-            // Who is too slow is not read any further.
+            // Stop reading a stream that is too slow.
             let body = read_body(&mut stream, length);
             let body = tokio::time::timeout(MESSAGE_TIME, body).await.ok()?.ok()?;
             match Message::decode(&body, most) {
@@ -153,7 +153,7 @@ fn messages(stream: Stream, share: Arc<Semaphore>, most: usize) -> Messages {
     .boxed()
 }
 
-/// The length in front of a message; `None` where it is none.
+/// Reads a message's length prefix; `None` if it is invalid.
 async fn read_length(stream: &mut Stream) -> io::Result<Option<usize>> {
     let (mut length, mut byte) = (0usize, [0]);
     for shift in (0..28).step_by(7) {
@@ -210,7 +210,7 @@ impl ConnectionHandler for Handler {
             self.listens = true;
             return;
         };
-        // The behaviour hands out the next one when this one was sent.
+        // The behaviour passes the next frame only after this one is sent.
         self.frame = Some(frame);
         match std::mem::replace(&mut self.outbound, Outbound::Closed) {
             Outbound::Idle(stream) => self.write(stream, false),
@@ -271,7 +271,7 @@ impl ConnectionHandler for Handler {
                         self.failed(FromConnection::Failed);
                         continue;
                     }
-                    // The peer may have closed it long ago: once more on a new one.
+                    // The peer may have closed the reused stream long ago: retry on a new one.
                     (Poll::Ready(Err(_)), false) => {
                         self.outbound = Outbound::Closed;
                         continue;

@@ -1,7 +1,7 @@
 //! Messages of bitswap 1.2.0 (<https://specs.ipfs.tech/bitswap-protocol/>), a protocol buffer each.
 //!
-//! What comes in is read with bounds: so many entries and no more, and blocks of a size others would
-//! take as well. The CID of a block is worked out from its bytes, so what is read here fits its CID.
+//! Decoding limits the number of entries, and limits block size as other implementations do. A block's CID
+//! is computed from its bytes, so every decoded block matches its CID.
 
 use cid::{Cid, Version};
 use multihash_codetable::{Code, MultihashDigest};
@@ -11,17 +11,17 @@ use crate::content::wire::{Field, put_bytes, put_number, put_varint, take_field,
 /// Largest block of a message, in bytes; Kubo's own bound.
 pub(crate) const MAX_BLOCK_BYTES: usize = 2 * 1024 * 1024;
 
-/// Blocks read of one message; others send far fewer. An empty one takes two bytes on the wire.
+/// Maximum blocks in one message; other implementations send far fewer. An empty block is only two bytes.
 const MAX_BLOCKS: usize = 4096;
 
 /// What an entry of a wantlist asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ask {
-    /// To be sent the block.
+    /// Send the block.
     Block,
-    /// To be told whether it is there.
+    /// Report whether the block is available.
     Have,
-    /// Not to be sent or told anything of it any more.
+    /// Cancel earlier requests for the block.
     Cancel,
 }
 
@@ -30,14 +30,14 @@ pub(crate) enum Ask {
 pub(crate) struct Entry {
     pub(crate) cid: Cid,
     pub(crate) ask: Ask,
-    /// Whether to be told that it is not there.
+    /// Whether the sender wants a reply if the block is missing.
     pub(crate) dont_have: bool,
 }
 
 /// A whole message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Message {
-    /// The entries are all there are: earlier ones are taken back.
+    /// Whether the entries are the full wantlist and replace all earlier ones.
     pub(crate) full: bool,
     pub(crate) entries: Vec<Entry>,
     pub(crate) blocks: Vec<(Cid, Vec<u8>)>,
@@ -45,7 +45,7 @@ pub(crate) struct Message {
     pub(crate) presences: Vec<(Cid, bool)>,
 }
 
-/// Why bytes are no message.
+/// Why a message could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Malformed {
     #[error("not a bitswap message")]
@@ -140,7 +140,7 @@ impl Message {
         Ok(())
     }
 
-    /// Keeps a block, unless nobody here could tell what its CID is.
+    /// Adds a block, unless its CID cannot be computed.
     fn take_block(&mut self, prefix: &[u8], data: &[u8]) -> Result<(), Malformed> {
         if data.len() > MAX_BLOCK_BYTES || self.blocks.len() >= MAX_BLOCKS {
             return Err(Malformed::Bytes);
@@ -165,8 +165,7 @@ impl Message {
     }
 }
 
-/// Reads a bitswap message of at most `most` entries and writes it anew; `None` where it is none. For
-/// tests that feed it arbitrary bytes.
+/// Decodes and re-encodes a bitswap message of at most `most` entries; `None` if it is invalid. For fuzz tests.
 #[doc(hidden)]
 pub fn reread_bitswap(bytes: &[u8], most: usize) -> Option<Vec<u8>> {
     let message = Message::decode(bytes, most).ok()?;
@@ -218,12 +217,12 @@ fn prefix(cid: &Cid) -> Vec<u8> {
     out
 }
 
-/// The CID of `data`; `None` where the hash function is not known here, or its digest cut.
+/// The CID of `data`; `None` if the hash function is unsupported or the digest is truncated.
 fn cid_of(mut prefix: &[u8], data: &[u8]) -> Result<Option<Cid>, Malformed> {
     let mut number = || take_varint(&mut prefix).ok_or(Malformed::Bytes);
     let (version, codec, function, length) = (number()?, number()?, number()?, number()?);
     let version = Version::try_from(version).map_err(|_| Malformed::Bytes)?;
-    // A block that is its own hash is not fetched from anyone.
+    // An identity CID contains its block, so it is never fetched.
     let Some(function) = Code::try_from(function).ok().filter(|_| function != 0) else {
         return Ok(None);
     };

@@ -1,9 +1,9 @@
 //! Bitswap: blocks for others, and blocks from others.
 //!
-//! Every peer gets one message at a time, the next when the last one is on its way. So what is held
-//! for a peer that does not read is one message and the next one, and [`MAX_HELD`] bytes for all; what is held of its wishes is bounded by
-//! [`SwarmLimits::max_wants_per_peer`], and by [`MAX_WANTS`] for all peers together. In a gated swarm
-//! only those let in are listened to.
+//! Each peer is sent one message at a time. For a peer that does not read, at most the current message and
+//! the next are buffered, and [`MAX_HELD`] bytes for all peers together. Wants are limited to
+//! [`SwarmLimits::max_wants_per_peer`] per peer and [`MAX_WANTS`] in total. In a gated swarm only messages
+//! from admitted peers are read.
 //!
 //! | file | holds |
 //! |---|---|
@@ -46,54 +46,54 @@ use handler::{Frame, FromConnection, Handler, ToConnection};
 use message::{Malformed, Message};
 use serve::{Found, Ledger, TooMany, look_up};
 
-/// Wants of all peers together that are kept.
+/// Maximum wants stored for all peers together.
 pub(crate) const MAX_WANTS: usize = 131_072;
-/// Entries in one message.
+/// Maximum wantlist entries in one outgoing message.
 const MAX_ENTRIES: usize = 1024;
-/// Wants of one peer looked up at once.
+/// Maximum wants of one peer in one look-up.
 const BATCH: usize = 256;
-/// Peers whose wants are looked up at the same time.
+/// Maximum peers whose wants are looked up concurrently.
 const MAX_LOOKING: usize = 16;
-/// Bytes of blocks that are held for others at once; a look-up may go beyond.
+/// Limit on block bytes buffered for all peers. A running look-up may exceed it.
 const MAX_HELD: usize = 64 * 1024 * 1024;
 /// Bytes of blocks nobody asked for that a peer may send before it counts as an offence.
 pub(crate) const MAX_UNASKED: usize = 4 * 1024 * 1024;
-/// Pause between two looks at the clock while a block is wanted,
+/// Timer interval while a block is wanted.
 const TICK: Duration = Duration::from_millis(100);
-/// and while none is: each look wakes the whole node.
+/// Timer interval while no block is wanted. Longer, because each tick wakes the whole node.
 const IDLE_TICK: Duration = Duration::from_secs(2);
 
-/// What becomes of a block that is wanted.
+/// The outcome of a fetch.
 #[derive(Debug)]
 pub(crate) enum Fetched {
-    /// It came, and fits its CID.
+    /// The block arrived and matches its CID.
     Bytes(Vec<u8>),
-    /// Somebody else put it into the store.
+    /// Another task put the block into the store.
     Stored,
 }
 
 /// What the node should know of a peer.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// It wants too many blocks.
+    /// The peer wants too many blocks.
     WantsTooMuch { peer: PeerId, wants: usize },
-    /// It sent what is no message, or blocks without end that nobody asked for.
+    /// The peer sent an invalid message, or too many unrequested blocks.
     Misbehaved { peer: PeerId },
 }
 
 /// A peer with which blocks are exchanged.
 #[derive(Default)]
 struct Session {
-    /// Tells it from an earlier one with the same peer.
+    /// Distinguishes this session from earlier ones with the same peer.
     number: u64,
     ledger: Ledger,
-    /// What was found and is not under way yet.
+    /// Look-up results that wait to be sent.
     found: Option<Found>,
     looking: bool,
     sending: Option<ConnectionId>,
-    /// What the message under way says: blocks, and which of them are only told of.
+    /// The CIDs in the message being sent: `true` for a block, `false` for a presence.
     sent: Vec<(Cid, bool)>,
-    /// Bytes of blocks found for it that are not out yet.
+    /// Bytes of blocks loaded for this peer and not yet sent.
     held: usize,
     unasked: usize,
 }
@@ -111,11 +111,11 @@ pub(crate) struct Behaviour {
     /// Peers to whom something may have to be sent.
     dirty: HashSet<PeerId>,
     looking: usize,
-    /// Bytes of blocks found for all peers that are not out yet.
+    /// Bytes of blocks loaded for all peers and not yet sent.
     held: usize,
     looked: mpsc::UnboundedReceiver<(PeerId, u64, Found)>,
     looked_sender: mpsc::UnboundedSender<(PeerId, u64, Found)>,
-    /// Sessions there were.
+    /// Number of sessions started so far.
     begun: u64,
     events: VecDeque<ToSwarm<Event, ToConnection>>,
     tick: Interval,
@@ -155,8 +155,8 @@ impl Behaviour {
         }
     }
 
-    /// Wants a block; the `named` peers are said to have it. It is wanted until it comes or `answer`
-    /// is dropped at the other end.
+    /// Fetches a block that the `named` peers are expected to have. The want lasts until the block arrives
+    /// or the receiver of `answer` is dropped.
     pub(crate) fn fetch(&mut self, cid: &Cid, named: &[PeerId], answer: oneshot::Sender<Fetched>) {
         if self.waiting.is_empty() {
             self.tick.reset_immediately();
@@ -166,7 +166,7 @@ impl Behaviour {
         self.tell_wants();
     }
 
-    /// Wants a block no longer, if nobody waits for it.
+    /// Cancels the want for a block if no caller waits for it.
     pub(crate) fn given_up(&mut self, cid: &Cid) {
         let key = v1(cid);
         if let Some(answers) = self.waiting.get_mut(&key) {
@@ -213,7 +213,7 @@ impl Behaviour {
         }
     }
 
-    /// Exchanges blocks with a peer no longer.
+    /// Stops exchanging blocks with a peer.
     pub(crate) fn expel(&mut self, peer: &PeerId) {
         self.gate.expel(peer);
         self.end(peer);
@@ -312,7 +312,7 @@ impl Behaviour {
         self.events.push_back(ToSwarm::GenerateEvent(event));
     }
 
-    /// Sends a peer what is due, if the last message is out; has its wants looked up.
+    /// Sends a peer its next message if the previous one is sent, and starts a look-up of its wants.
     fn pump(&mut self, peer: PeerId) {
         let Some(session) = self.sessions.get_mut(&peer) else {
             return;
@@ -344,7 +344,7 @@ impl Behaviour {
         if session.found.is_none() && !session.looking && session.ledger.has_work() {
             let full = self.held >= MAX_HELD || (self.held > 0 && session.sending.is_some());
             if self.looking >= MAX_LOOKING || full {
-                // Its turn comes when another look-up is done.
+                // Retried when another look-up finishes.
                 self.dirty.insert(peer);
                 return;
             }
@@ -376,7 +376,7 @@ impl Behaviour {
         }
     }
 
-    /// The frame on a connection is out, or lost with it.
+    /// Records that the frame on a connection was sent or, if `lost`, failed.
     fn sent(&mut self, peer: PeerId, connection: ConnectionId, lost: bool) {
         let Some(session) = self.sessions.get_mut(&peer) else {
             return;
@@ -397,7 +397,7 @@ impl Behaviour {
             }
         }
         if lost {
-            // Another way may be better.
+            // Another connection may work better.
             if let Some(list) = self.connections.get_mut(&peer)
                 && !list.is_empty()
             {
@@ -477,7 +477,7 @@ impl NetworkBehaviour for Behaviour {
                 ..
             }) => {
                 let list = self.connections.entry(peer_id).or_default();
-                // A direct way before one through a relay.
+                // Prefer direct connections to relayed ones.
                 match endpoint.is_relayed() {
                     true => list.push(connection_id),
                     false => list.insert(0, connection_id),
@@ -517,7 +517,7 @@ impl NetworkBehaviour for Behaviour {
             FromConnection::Failed => self.sent(peer, connection, true),
             _ if !self.gate.is_in(&peer) => {}
             FromConnection::Received(message, _permit) => {
-                // It may not have spoken bitswap when it was asked.
+                // The peer may not have supported bitswap when it was first asked.
                 if !self.sessions.contains_key(&peer) {
                     self.begin(peer);
                 }
@@ -547,7 +547,7 @@ impl NetworkBehaviour for Behaviour {
                 self.on_tick();
                 continue;
             }
-            // Who has to wait for others is marked again.
+            // `pump` marks a peer as dirty again if it has to wait for other peers.
             for peer in std::mem::take(&mut self.dirty) {
                 self.pump(peer);
             }

@@ -11,20 +11,20 @@ use rust_ipfs::Block;
 use super::message::{Ask, Entry, MAX_BLOCK_BYTES};
 use crate::blocks::{block_file, v1};
 
-/// Blocks of at most so many bytes are sent where only their presence was asked for; Kubo's own bound.
+/// Blocks up to this size in bytes are sent even if only their presence was requested; Kubo's own bound.
 const SMALL: u64 = 1024;
-/// Bytes of blocks in one message; the last block may go beyond.
+/// Target size of one message, in block bytes; the last block may exceed it.
 const MESSAGE_BYTES: usize = 512 * 1024;
-/// How long a want is kept where the list is full. Some never take back what they got elsewhere.
+/// Age at which a want may be evicted from a full list. Some peers never cancel blocks they got elsewhere.
 const KEPT: Duration = Duration::from_secs(60);
-/// Time over which entries are counted, and how many a peer may send in it.
+/// Rate-limit window for wantlist entries. A peer may send `MAX_IN_WINDOW` entries per window.
 const WINDOW: Duration = Duration::from_secs(4);
 const MAX_IN_WINDOW: usize = 131_072;
 
 /// One block a peer wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Wanted {
-    /// The CID as the peer says it.
+    /// The CID as the peer sent it.
     pub(crate) cid: Cid,
     /// The block itself, not only whether it is there.
     pub(crate) block: bool,
@@ -39,7 +39,7 @@ struct Kept {
     since: Instant,
 }
 
-/// What one peer wants, until it has it or takes it back.
+/// One peer's wants, each kept until it is served or cancelled.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     wants: HashMap<Cid, Kept>,
@@ -47,7 +47,7 @@ pub(crate) struct Ledger {
     window: Option<(Instant, usize)>,
 }
 
-/// Too many entries in the list, or in a short time; how many.
+/// The peer has too many wants, or sent entries too fast. Holds the count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TooMany(pub(crate) usize);
 
@@ -62,8 +62,8 @@ impl Ledger {
         !self.queue.is_empty()
     }
 
-    /// Takes a peer's entries in, which are all there are where `full`. It may want `limit` blocks, and
-    /// of those beyond `room` nothing is kept or answered.
+    /// Applies a peer's entries; with `full` they replace its wantlist. More than `limit` wants is an
+    /// error. Wants beyond `room` are neither stored nor answered.
     pub(crate) fn update(
         &mut self,
         full: bool,
@@ -103,7 +103,7 @@ impl Ledger {
             let held = self.wants.len();
             match self.wants.get_mut(&key) {
                 Some(kept) => {
-                    // Asking for less takes nothing back.
+                    // A weaker request does not downgrade the want.
                     kept.wanted.block |= block;
                     kept.wanted.dont_have |= entry.dont_have;
                     if !kept.queued {
@@ -129,7 +129,7 @@ impl Ledger {
                 }
             }
         }
-        // What was taken back may still stand in the queue, but not more often than this.
+        // Cancelled wants may remain in the queue. Compact it when there are too many.
         if self.queue.len() > 2 * self.wants.len() + 1024 {
             let wants = &self.wants;
             let mut seen = std::collections::HashSet::new();
@@ -154,7 +154,7 @@ impl Ledger {
         batch
     }
 
-    /// Takes back what was not looked up.
+    /// Requeues wants that were not looked up.
     pub(crate) fn put_back(&mut self, rest: &[Wanted]) {
         for wanted in rest.iter().rev() {
             let key = v1(&wanted.cid);
@@ -207,7 +207,7 @@ impl Found {
     }
 }
 
-/// Looks blocks up in the store `dir`; damaged ones are not there.
+/// Looks blocks up in the store `dir`. Damaged blocks count as missing.
 pub(crate) fn look_up(dir: &Path, batch: Vec<Wanted>) -> Found {
     let mut found = Found::default();
     let mut bytes = 0;
@@ -235,7 +235,7 @@ pub(crate) fn look_up(dir: &Path, batch: Vec<Wanted>) -> Found {
     found
 }
 
-/// A block's bytes; `None` where it is there and only that was asked.
+/// Reads a block; `None` if it exists and only its presence is to be reported.
 fn look(dir: &Path, wanted: &Wanted) -> io::Result<Option<Vec<u8>>> {
     let path = block_file(dir, &wanted.cid);
     let size = std::fs::metadata(&path)?.len();

@@ -1,8 +1,7 @@
 //! Files and folders into the store.
 //!
-//! A file is read, cut and hashed, and written by three hands at once, with little between them: its
-//! blocks go to disk in batches while the rest still comes in, and the call returns when all of it is
-//! durable.
+//! Three concurrent stages, joined by short queues, read a file, chunk and hash it, and write it. Blocks go
+//! to disk in batches while the rest still arrives. The call returns when everything is durable.
 
 use std::path::PathBuf;
 
@@ -19,11 +18,11 @@ use super::writer::{Writer, Written};
 use crate::error::SwarmError;
 use crate::handle::Swarm;
 
-/// Pieces of a body waiting to be cut.
+/// Capacity of the queue of body pieces waiting to be chunked.
 const PIECES: usize = 16;
-/// Batches waiting to be written.
+/// Capacity of the queue of batches waiting to be written.
 const BATCHES: usize = 2;
-/// Blocks of a batch; 8 MiB of chunks in the usual profile.
+/// Blocks per batch; 8 MiB of chunks in the usual profile.
 const BATCH: usize = 32;
 
 /// What was added.
@@ -58,11 +57,10 @@ pub enum EntryTarget {
 }
 
 impl Swarm {
-    /// Adds a file whose content comes as `body`; it is cut and linked as
-    /// `profile` says. With `pin` (and the name in it) the whole is
-    /// pinned; without, it lasts until the next [`Swarm::collect_garbage`] after ten minutes.
-    /// Everything is durable when this returns; when it fails, what was written meanwhile is left
-    /// to garbage collection.
+    /// Adds a file from the stream `body`, chunked and linked according to `profile`. With `pin` (which
+    /// holds an optional name) the whole file is pinned. Without it, the file lasts until the first
+    /// [`Swarm::collect_garbage`] after ten minutes. Everything is durable when this returns; on failure,
+    /// blocks already written are left to garbage collection.
     ///
     /// # Errors
     /// [`ContentError::BrokenOff`] when `body` fails, [`SwarmError::Store`] when the disk does, or
@@ -141,7 +139,7 @@ impl Swarm {
         self.seal(top, root, written, pin).await
     }
 
-    /// Bytes of a local block and of all below it, as it says.
+    /// Size in bytes of a local block plus the sizes that its links claim.
     async fn whole_size(&self, cid: &Cid) -> Result<u64, ContentError> {
         let data = self.local_block(cid).await?;
         let data = data.ok_or(SwarmError::NotFound(*cid))?;
@@ -156,7 +154,7 @@ impl Swarm {
         Ok(size)
     }
 
-    /// Stores the root, which tells those who wait for it, when everything below is durable.
+    /// Stores the root block, which notifies callers waiting for it. All blocks below must be durable by now.
     async fn seal(
         &self,
         top: Top,
@@ -218,7 +216,7 @@ fn cut_up(
     Some((top, root))
 }
 
-/// Begins to write batches, until no more come; then makes them durable.
+/// Starts writing batches in the background. When the channel closes, makes them durable.
 pub(super) fn write_batches(
     dir: PathBuf,
     mut batches: mpsc::Receiver<Vec<Made>>,

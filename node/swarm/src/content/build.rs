@@ -20,7 +20,7 @@ pub(crate) fn chunk_size(profile: CidProfile) -> usize {
     }
 }
 
-/// Links of an inner node of a file.
+/// Maximum links per inner node of a file.
 fn width(profile: CidProfile) -> usize {
     match profile {
         CidProfile::KuboV1 | CidProfile::V0Of2015 => 174,
@@ -31,7 +31,7 @@ fn width(profile: CidProfile) -> usize {
 /// A block that was made.
 pub(crate) type Made = (Cid, Vec<u8>);
 
-/// The top of something that was built.
+/// The root of a built file, folder or subtree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Top {
     pub(crate) cid: Cid,
@@ -59,7 +59,7 @@ impl FileBuilder {
     /// Takes the next chunk; finished blocks go to `out`.
     pub(crate) fn push(&mut self, chunk: Vec<u8>, out: &mut Vec<Made>) {
         if self.profile == CidProfile::V0Of2015 {
-            // A CID of version 0 cannot name bare bytes.
+            // A version 0 CID cannot refer to a raw block.
             let bytes = chunk.len() as u64;
             let data = UnixFs {
                 size: Some(bytes),
@@ -106,7 +106,7 @@ impl FileBuilder {
         let Some(open) = self.levels.get_mut(level) else {
             return;
         };
-        // A full node is closed only when another child comes: it may be the top.
+        // A full node is closed only when another child arrives, because it may be the root.
         let full = (open.len() == width(self.profile)).then(|| std::mem::take(open));
         open.push(child);
         if let Some(full) = full {
@@ -116,7 +116,7 @@ impl FileBuilder {
     }
 }
 
-/// The node over some parts of a file.
+/// Builds the parent node of some parts of a file.
 fn inner(parts: &[Top], profile: CidProfile, out: &mut Vec<Made>) -> Top {
     let bytes = parts.iter().map(|part| part.bytes).sum();
     let data = UnixFs {
@@ -133,7 +133,7 @@ fn inner(parts: &[Top], profile: CidProfile, out: &mut Vec<Made>) -> Top {
     Top { bytes, ..top }
 }
 
-/// Puts a node out; `bytes` of the result is 0.
+/// Encodes a node and appends it to `out`; `bytes` of the result is 0.
 pub(super) fn emit(
     links: Vec<Link>,
     data: &UnixFs,
@@ -173,7 +173,7 @@ pub(crate) fn symlink(target: &str, profile: CidProfile, out: &mut Vec<Made>) ->
 /// A folder of `entries`, whose names are checked.
 ///
 /// # Errors
-/// What is wrong with which name.
+/// The invalid name and the reason.
 pub(crate) fn folder(
     mut entries: Vec<Link>,
     profile: CidProfile,

@@ -14,7 +14,8 @@ const MAX_HEADER: u64 = 64 * 1024;
 const MAX_SECTION: u64 = 2 * 1024 * 1024 + 256;
 /// What version 2 begins with.
 const V2_PRAGMA: &[u8; 11] = b"\x0a\xa1\x67version\x02";
-/// Bytes of that and of the header after it: 16 of flags, then offset and size of the data, and offset of the index.
+/// Length in bytes of the version 2 pragma and header. The header has 16 bytes of flags, then the offset
+/// and size of the data, and the offset of the index.
 const V2_HEADER_END: u64 = 51;
 
 #[derive(Serialize, Deserialize)]
@@ -36,7 +37,7 @@ pub(crate) fn header(roots: &[Cid]) -> Vec<u8> {
     out
 }
 
-/// A block as it stands in a CAR.
+/// Encodes a block as a CAR section.
 pub(crate) fn section(cid: &Cid, data: &[u8]) -> Vec<u8> {
     let cid = cid.to_bytes();
     let mut out = Vec::with_capacity(cid.len() + data.len() + 4);
@@ -60,15 +61,15 @@ pub(crate) enum Part {
 pub(crate) struct Reader {
     buffer: Vec<u8>,
     start: usize,
-    /// Bytes of the parts given out so far.
+    /// Bytes consumed so far.
     pub(crate) offset: u64,
     begun: bool,
-    /// Where the data of a version 2 is; before it is padding, and after it an index.
+    /// Byte range of the data in a version 2 CAR; padding precedes it and an index follows.
     data: Option<Range<u64>>,
 }
 
 impl Reader {
-    /// Takes bytes in.
+    /// Appends input bytes.
     pub(crate) fn push(&mut self, bytes: &[u8]) {
         if self.start > 0 {
             self.buffer.drain(..self.start);
@@ -138,7 +139,7 @@ impl Reader {
         self.buffer.get(self.start..).unwrap_or_default()
     }
 
-    /// Passes over so many bytes, or over all that are here.
+    /// Skips `bytes` bytes, or all buffered bytes if there are fewer.
     fn skip(&mut self, bytes: u64) {
         let bytes = bytes.min(self.rest().len() as u64);
         self.start += bytes as usize;

@@ -31,7 +31,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// The one form a node has: links in their order, then the data.
+    /// Encodes the node in canonical form: links in their order, then the data.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         let mut inner = Vec::new();

@@ -8,7 +8,7 @@ use crate::error::SwarmError;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ContentError {
-    /// A block could not be had or stored.
+    /// A block could not be fetched or stored.
     #[error(transparent)]
     Swarm(#[from] SwarmError),
     /// Nobody delivered a block in time.
@@ -46,12 +46,12 @@ pub enum ContentError {
     /// Content goes beyond a bound.
     #[error("the content has more than {limit} {what}")]
     Limit {
-        /// Of what there is too much.
+        /// The quantity that exceeds the limit.
         what: &'static str,
-        /// How much there may be.
+        /// The limit.
         limit: u64,
     },
-    /// An entry of a folder cannot be called so.
+    /// The name of a folder entry is invalid.
     #[error("the name {name:?} {reason}")]
     Name {
         /// The name.
@@ -67,10 +67,10 @@ pub enum ContentError {
         /// What is wrong.
         reason: String,
     },
-    /// What was to be stored broke off.
+    /// The input stream failed before its end.
     #[error("the content broke off: {0}")]
     BrokenOff(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// Content is being added or pinned while unneeded blocks were to be removed.
+    /// Garbage collection could not run because content is being added or pinned.
     #[error("content is being added or pinned")]
     Busy,
     /// A pinned block cannot be read, so what it needs is not known.
@@ -83,7 +83,7 @@ impl ContentError {
         ContentError::Swarm(SwarmError::store(error))
     }
 
-    /// A failure to have a block, with the block's name.
+    /// Converts a fetch error, adding the block's CID to a timeout.
     pub(super) fn fetch(cid: &Cid, error: SwarmError) -> Self {
         match error {
             SwarmError::Timeout => ContentError::Unavailable { cid: *cid },

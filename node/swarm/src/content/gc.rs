@@ -17,14 +17,14 @@ use crate::blocks::{State, block_file, state, v1};
 use crate::error::SwarmError;
 use crate::handle::Swarm;
 
-/// How long what was just stored or fetched is kept without a pin: whoever asked for it may be
-/// about to pin it, or to put it into a folder.
+/// How long a newly stored or fetched block is kept without a pin: the caller may be about to pin it, or to
+/// put it into a folder.
 const FRESH: Duration = Duration::from_secs(10 * 60);
-/// Fresh CIDs remembered.
+/// Maximum number of fresh CIDs tracked.
 const MAX_FRESH: usize = 64 * 1024;
-/// How long content that is being added is waited for.
+/// How long garbage collection waits for running adds and pins to finish.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How often is looked whether nothing is.
+/// Polling interval while garbage collection waits for running adds and pins.
 const GLANCE: Duration = Duration::from_millis(20);
 
 /// What [`Swarm::collect_garbage`] did.
@@ -46,7 +46,7 @@ pub struct Collected {
 #[derive(Debug, Default)]
 pub(crate) struct Fresh {
     noted: HashMap<Cid, Instant>,
-    /// DAGs whose user took the pin back: what of them was there by then is fresh no longer.
+    /// DAGs that the user unpinned, and when. Their blocks stored before then no longer count as fresh.
     dropped: HashMap<Cid, Instant>,
 }
 
@@ -97,14 +97,14 @@ impl Swarm {
         self.collect(keep, None).await
     }
 
-    /// With `released`, those holds keep nothing, and only blocks at and below them are removed.
+    /// Collects garbage. With `released`, those holds protect nothing, and only their blocks are removed.
     pub(super) async fn collect(
         &self,
         keep: &[Cid],
         released: Option<&[Cid]>,
     ) -> Result<Collected, ContentError> {
         let end = Instant::now() + PATIENCE;
-        // Whoever queues for the gate keeps out all that come to store something.
+        // Poll instead of queueing: a writer queued on the gate would block every call that stores content.
         let _alone = loop {
             match self.shared.content.gate.try_write() {
                 Ok(alone) => break alone,
@@ -134,7 +134,7 @@ impl Swarm {
         }
         let mut below_released = HashSet::new();
         for root in self.holds().await? {
-            // A hold may still be on its way, so nothing counts as missing.
+            // A held DAG may still be downloading, so nothing counts as missing.
             match released.is_some_and(|released| released.contains(&root)) {
                 true => self.mark(root, &mut below_released, false).await?,
                 false => self.mark(root, &mut marked, false).await?,
@@ -153,7 +153,7 @@ impl Swarm {
             }
         }
         for fresh in self.fresh_cids() {
-            // What is missing below something fresh may still be on its way.
+            // Blocks missing below a fresh block may still be downloading.
             self.mark(fresh, &mut marked, false).await?;
         }
         collected.fresh = (marked.len() - needed) as u64;
@@ -190,7 +190,7 @@ impl Swarm {
         fresh.map_or_else(|_| Vec::new(), |mut fresh| fresh.list(Instant::now()))
     }
 
-    /// Marks what is here at and below `root`; how many blocks are missing.
+    /// Marks the local blocks at and below `root`. Returns the number of missing blocks.
     async fn mark(
         &self,
         root: Cid,

@@ -1,5 +1,4 @@
-//! Folders as hash trees: 256 places a node, filled by one byte after the other of the name's
-//! murmur3 hash.
+//! Folders as hash trees (HAMT): 256 slots per node, indexed by successive bytes of the name's murmur3 hash.
 
 use pagi_api::content::CidProfile;
 
@@ -9,9 +8,9 @@ use super::unixfs::{Kind, UnixFs};
 
 /// Multicodec of murmur3-x64-64.
 pub(super) const MURMUR3: u64 = 0x22;
-/// Places of a node.
+/// Slots per node.
 pub(super) const FANOUT: u64 = 256;
-/// Digits of a place before the name of a link.
+/// Hex digits of the slot number that prefixes a link's name.
 pub(super) const DIGITS: usize = 2;
 
 /// Builds the tree of `entries`, whose names differ.
@@ -28,7 +27,7 @@ fn shard(
 ) -> Top {
     let mut places: Vec<Vec<([u8; 8], &Link)>> = vec![Vec::new(); 256];
     for (hash, link) in entries {
-        // Names whose whole hashes agree share the last place; no two such names are known.
+        // Names with identical hashes share a slot at the last level; no such pair is known.
         let place = usize::from(hash.get(depth).copied().unwrap_or_default());
         if let Some(at) = places.get_mut(place) {
             at.push((hash, link));

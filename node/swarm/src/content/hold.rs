@@ -1,5 +1,5 @@
-//! Holds: DAGs that are kept for others. They are apart from the user's pins, so that neither can take the
-//! other back, and their blocks leave the disk as soon as they are released.
+//! Holds: DAGs that are kept for others. They are separate from the user's pins, so that removing one never
+//! removes the other. Their blocks are deleted as soon as they are released.
 
 use std::{collections::HashSet, path::PathBuf, sync::Arc, time::Duration};
 
@@ -15,11 +15,11 @@ use super::{
 };
 use crate::{blocks::sync_dirs, config::parse_peer, error::SwarmError, handle::Swarm};
 
-/// A block is a file, and a file takes whole pages of the disk. Bytes.
+/// Disk page size in bytes. Each block is a file and takes whole pages.
 const PAGE: u64 = 4096;
 /// Longest wait for one block.
 const BLOCK_TIME: Duration = Duration::from_secs(30);
-/// Longest search for the addresses of a node, and longest dial.
+/// Timeout for looking up a node's addresses, and for dialling it.
 const FIND_TIME: Duration = Duration::from_secs(3);
 
 /// Blocks from the network, from these peers first.
@@ -33,9 +33,9 @@ impl BlockSource for Named {
 }
 
 impl Swarm {
-    /// Holds `root` and all below it, and gives the bytes that takes on disk. `providers` are peer ids or
-    /// multiaddrs; those that cannot be read or reached are passed over. All is durable when this returns.
-    /// After a failure the part that came stays held until [`Swarm::release_holds`].
+    /// Holds `root` and all below it, and returns its size on disk in bytes. `providers` are peer ids or
+    /// multiaddrs; invalid or unreachable ones are skipped. Everything is durable when this returns. After
+    /// a failure the blocks already fetched stay held until [`Swarm::release_holds`].
     ///
     /// # Errors
     /// As [`Swarm::pin_dag`]; [`ContentError::Limit`] beyond `max_bytes`.
@@ -55,7 +55,7 @@ impl Swarm {
         let peers = peers.filter(|peer| parse_peer(peer).is_ok() && *peer != self.peer_id());
         let peers: HashSet<String> = peers.map(str::to_owned).collect();
         let source = Arc::new(Named(self.clone(), peers.into_iter().collect()));
-        // Without the gate, or a slow sender could keep garbage from being collected.
+        // Fetch without holding the gate, or a slow sender could block garbage collection.
         measure(source, root, max_bytes).await?;
         let _gate = self.shared.content.gate.read().await;
         let bytes = measure(self.local_source(), root, max_bytes).await?;

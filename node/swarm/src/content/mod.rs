@@ -7,7 +7,7 @@
 //! | `walk.rs`, `read.rs` | blocks as files and folders, within bounds |
 //! | `writer.rs` | many blocks to disk at once |
 //! | `add.rs`, `transfer.rs`, `pins.rs`, `hold.rs`, `gc.rs` | what the handle offers |
-//! | `reread.rs` | the formats for tests that bend them |
+//! | `reread.rs` | the formats, exposed for fuzz tests |
 
 mod add;
 mod build;

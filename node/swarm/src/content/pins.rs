@@ -33,7 +33,7 @@ pub(crate) fn folder(store_dir: &Path) -> PathBuf {
     store_dir.join("pins")
 }
 
-/// Pins a root, durably; the last name counts.
+/// Pins a root durably. Pinning it again replaces the name.
 pub(crate) fn add(dir: &Path, cid: &Cid, name: Option<String>) -> io::Result<()> {
     if !dir.is_dir() {
         fs::create_dir_all(dir)?;
@@ -53,7 +53,7 @@ pub(crate) fn add(dir: &Path, cid: &Cid, name: Option<String>) -> io::Result<()>
     File::open(dir)?.sync_all()
 }
 
-/// Takes a pin back, durably; whether there was one.
+/// Removes a pin durably. Returns whether it existed.
 pub(crate) fn remove(dir: &Path, cid: &Cid) -> io::Result<bool> {
     match fs::remove_file(dir.join(cid.to_string())) {
         Ok(()) => {

@@ -13,11 +13,11 @@ use super::hamt::{DIGITS, FANOUT, MURMUR3, hash};
 use super::unixfs::{Kind, UnixFs};
 use super::walk::{BlockSource, DagLimits, Walk, block};
 
-/// Entries of one folder.
+/// Maximum entries in one folder.
 const MAX_ENTRIES: usize = 1_000_000;
-/// Levels of a folder's hash tree.
+/// Maximum depth of a folder's hash tree.
 const MAX_SHARDS: usize = 8;
-/// Entries looked at side by side.
+/// Folder entries inspected concurrently.
 const LOOKED_AT: usize = 32;
 
 /// What a CID stands for.
@@ -43,7 +43,7 @@ pub struct Entry {
     pub cid: Cid,
     /// What it is.
     pub kind: EntryKind,
-    /// Bytes of a file; of anything else what its blocks take. Both as their author says.
+    /// Size in bytes of a file; for anything else, of its blocks. Both as claimed by the author.
     pub size: u64,
     /// Where a symbolic link leads.
     pub target: Option<String>,
@@ -53,7 +53,7 @@ fn malformed(cid: &Cid, reason: &'static str) -> ContentError {
     ContentError::Malformed { cid: *cid, reason }
 }
 
-/// A DAG-PB block with what its data says.
+/// Decodes a DAG-PB block and its UnixFS data.
 fn unixfs(cid: &Cid, data: &[u8]) -> Result<(Node, UnixFs), ContentError> {
     let node = Node::decode(data).map_err(|reason| malformed(cid, reason))?;
     let data = node.data.as_deref().unwrap_or_default();
@@ -155,7 +155,7 @@ fn not_a_folder(cid: &Cid, found: &'static str) -> ContentError {
     }
 }
 
-/// Checks that a part of a hash tree is of the one kind known here.
+/// Checks that a hash tree node uses the only supported hash function and fanout.
 fn check_shard(cid: &Cid, meta: &UnixFs) -> Result<(), ContentError> {
     match meta.hash == Some(MURMUR3) && meta.fanout == Some(FANOUT) {
         true => Ok(()),
@@ -195,7 +195,7 @@ async fn in_shards(
     Ok(None)
 }
 
-/// The entries of a folder, by name, each looked at.
+/// The entries of a folder, sorted by name, each with its kind and size.
 pub(super) async fn list(
     source: &dyn BlockSource,
     folder: &Cid,
@@ -253,7 +253,7 @@ pub(super) async fn list(
     stream::iter(links)
         .map(|(name, cid, size)| async move {
             match cid.codec() {
-                // A leaf is a file, and its size stands in the link.
+                // A raw block is a file, and the link holds its size.
                 RAW => Ok(Entry {
                     name,
                     cid,

@@ -1,8 +1,7 @@
 //! Blocks of files and folders, and whole DAGs, for tests that feed the readers arbitrary bytes.
 //!
-//! A DAG travels here as a CAR. Its blocks are taken by the CIDs they stand under, whatever they hold:
-//! so a test can bend a block without having to mend every CID above it, and even make a DAG that
-//! leads back into itself.
+//! A DAG is passed as a CAR. Its blocks are not checked against their CIDs, so a test can corrupt a block
+//! without fixing every CID above it, and can even build a cycle.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +18,7 @@ use super::walk::{BlockSource, Blocks, DagLimits};
 use super::{ContentError, hamt};
 use crate::error::SwarmError;
 
-/// Reads a DAG-PB node, and the UnixFS data in it, and writes both anew; `None` where it is none.
+/// Decodes and re-encodes a DAG-PB node and its UnixFS data; `None` if the node is invalid.
 #[must_use]
 pub fn node(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut node = Node::decode(bytes).ok()?;
@@ -81,7 +80,7 @@ pub struct Dag {
 }
 
 impl Dag {
-    /// Reads a CAR; `None` where it is none, or names no root.
+    /// Reads a CAR; `None` if it is invalid or names no root.
     #[must_use]
     pub fn read(car: &[u8], limits: DagLimits) -> Option<Self> {
         let (mut reader, mut roots, mut held) =

@@ -22,9 +22,9 @@ use crate::blocks::sync_dirs;
 use crate::error::SwarmError;
 use crate::handle::Swarm;
 
-/// Blocks of an import written at once.
+/// Number of imported blocks at which a batch is written.
 const BATCH: usize = 64;
-/// Bytes of those.
+/// Size in bytes at which a batch of imported blocks is written.
 const BATCH_BYTES: usize = 8 * 1024 * 1024;
 
 /// Pieces of content as they come.
@@ -83,7 +83,7 @@ impl Swarm {
         Ok(count)
     }
 
-    /// Takes the pin of a whole DAG back; whether there was one. Pins of single blocks stay.
+    /// Removes the pin of a whole DAG and returns whether it existed. Pins of single blocks stay.
     ///
     /// # Errors
     /// [`SwarmError::Store`] where the disk fails.
@@ -195,13 +195,13 @@ impl Swarm {
         stream::once(async { Ok(head) }).chain(body).boxed()
     }
 
-    /// Takes a CAR (version 1) in. Every block is checked against its CID; with `pin` every root is
-    /// pinned, for which all below it must be in the CAR or here. Durable when this returns; when it
-    /// fails, blocks before the fault may have been stored, unpinned.
+    /// Imports a CAR (version 1 or 2). Every block is checked against its CID. With `pin` every root is pinned,
+    /// which requires all its blocks to be in the CAR or the store. Durable when this returns; on failure,
+    /// blocks before the error may have been stored, unpinned.
     ///
     /// # Errors
-    /// [`ContentError::Car`] for what is no CAR or damaged, [`SwarmError::NotFound`] when something
-    /// below a root is missing, [`ContentError::BrokenOff`] when `body` fails.
+    /// [`ContentError::Car`] for an invalid or damaged CAR, [`SwarmError::NotFound`] when something below a
+    /// root is missing, [`ContentError::BrokenOff`] when `body` fails.
     pub async fn import_car<S, E>(
         &self,
         body: S,
@@ -259,7 +259,7 @@ impl Swarm {
     }
 }
 
-/// A CAR on its way in.
+/// State of a running CAR import.
 #[derive(Default)]
 struct Intake {
     reader: car::Reader,

@@ -41,7 +41,7 @@ pub(crate) struct UnixFs {
     pub(crate) parts: Vec<u64>,
     /// Hash function of a shard.
     pub(crate) hash: Option<u64>,
-    /// Places of a shard.
+    /// Number of slots in a shard.
     pub(crate) fanout: Option<u64>,
 }
 
@@ -78,7 +78,7 @@ impl UnixFs {
         out
     }
 
-    /// Reads the data of a node; modes and times are passed over.
+    /// Decodes the data of a node; modes and times are ignored.
     pub(crate) fn decode(mut bytes: &[u8]) -> Result<Self, &'static str> {
         let mut kind = None;
         let mut found = UnixFs::new(Kind::Raw);

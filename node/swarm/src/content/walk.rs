@@ -1,4 +1,4 @@
-//! Blocks of a DAG, one after the other, fetched ahead and held to bounds.
+//! Walks the blocks of a DAG in order, with prefetching and limits.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -12,11 +12,11 @@ use super::dagpb::{DAG_CBOR, DAG_PB, Node, RAW};
 use super::error::ContentError;
 use crate::error::SwarmError;
 
-/// Blocks asked for ahead of the one that is needed.
+/// Number of blocks prefetched.
 const AHEAD: usize = 32;
 /// Largest block taken from anyone, in bytes.
 const MAX_BLOCK: u64 = 2 * 1024 * 1024;
-/// Links waiting to be followed.
+/// Maximum links waiting to be followed.
 const MAX_WAITING: usize = 1_000_000;
 
 /// Where blocks come from.
@@ -30,16 +30,16 @@ pub trait BlockSource: Send + Sync + 'static {
     async fn block(&self, cid: &Cid) -> Result<Vec<u8>, SwarmError>;
 }
 
-/// How much of a DAG is taken.
+/// Limits on the size of a DAG.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DagLimits {
-    /// Bytes, those of a block as often as it comes up in a file.
+    /// Total bytes. A block counts each time it occurs in a file.
     pub bytes: u64,
     /// Blocks, counted the same way.
     pub blocks: u64,
-    /// Steps from the root.
+    /// Maximum depth below the root.
     pub depth: u32,
-    /// Links of one block.
+    /// Maximum links in one block.
     pub links: usize,
 }
 
@@ -66,7 +66,7 @@ pub(super) struct Reached {
     pub(super) cid: Cid,
     pub(super) data: Vec<u8>,
     pub(super) depth: u32,
-    /// Bytes of a file that its parent says are here.
+    /// File bytes at and below this block, according to its parent.
     pub(super) expected: Option<u64>,
 }
 
@@ -126,7 +126,7 @@ impl Walk {
         }))
     }
 
-    /// Goes on with what a block links to before anything else.
+    /// Queues a block's links ahead of all others (depth first).
     pub(super) fn follow(
         &mut self,
         depth: u32,
@@ -204,7 +204,7 @@ impl Blocks {
         }
     }
 
-    /// Blocks that are known to come.
+    /// The number of queued blocks.
     pub(super) fn waiting(&self) -> u64 {
         self.walk.queue.len() as u64
     }

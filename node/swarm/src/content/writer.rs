@@ -1,10 +1,10 @@
 //! Many blocks to disk at once, in the layout of rust-ipfs's store.
 //!
-//! rust-ipfs writes block by block: a file, a sync, a link, a sync of the directory, all of it under
-//! one lock. Here the files of a batch are written first and synced together on several threads, so
-//! that the disk's journal takes them in few commits; then they get their names, and the names are
-//! made durable once, at the end. A block has its name only when its bytes are on disk, so a crash
-//! leaves whole blocks and temporary files that the next start clears away.
+//! rust-ipfs writes block by block: a file, a sync, a link, a sync of the directory, all under one lock.
+//! Here the files of a batch are written first and synced together on several threads, so that the disk's
+//! journal needs few commits. Then they are renamed, and the directories are synced once, at the end. A
+//! block gets its final name only when its bytes are on disk, so a crash leaves only whole blocks, and
+//! temporary files that the next start removes.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fs::{self, File, OpenOptions};
@@ -16,7 +16,7 @@ use crate::blocks::{shard, v1};
 
 use super::build::Made;
 
-/// Threads that sync.
+/// Number of threads that sync files.
 const SYNCERS: usize = 4;
 /// Tells temporary files of this process apart.
 static COUNTER: AtomicU64 = AtomicU64::new(0);
@@ -85,7 +85,7 @@ impl Writer {
             let name = format!("{}.data", v1(cid));
             let target = folder.join(&name);
             if holds(&target, data)? {
-                // It may have been named by someone who has not synced the name yet.
+                // Another writer may have renamed the file without syncing the directory yet.
                 self.touched.insert(folder);
                 continue;
             }
@@ -131,7 +131,7 @@ fn holds(path: &Path, data: &[u8]) -> io::Result<bool> {
     }
 }
 
-/// Does something to each item, on a few threads where it pays.
+/// Runs `work` on each item, on several threads if there are enough items.
 fn side_by_side<T: Sync>(
     items: &[T],
     work: impl Fn(&T) -> io::Result<()> + Sync,

@@ -43,7 +43,7 @@ impl NodeBehaviour {
             } => {
                 self.on_message(propagation_source, message_id, message);
             }
-            // What this node does not listen to is nothing to tell: names are made up in no time.
+            // Do not report topics this node is not subscribed to: a peer can make up any number of them.
             gossipsub::Event::Subscribed { topic, .. } if !self.topics.has(&topic) => {}
             gossipsub::Event::Subscribed { peer_id, topic } => {
                 let topic = topic.into_string();
@@ -78,8 +78,8 @@ impl NodeBehaviour {
         let topic = message.topic.as_str();
         let author = message.source.unwrap_or(from);
         let peers = self.counters.connected.get() as usize;
-        // Looked up before anything is counted as its author's: what is said again says nothing of the
-        // author, who would otherwise be silenced by whoever repeats it.
+        // Detect replays before charging the author's rate limit. Otherwise an attacker could silence an
+        // author by replaying its messages.
         let replayed = author == self.local
             || Id::try_from(&id.0[..]).is_ok_and(|key| self.seen.contains(&key));
         let now = Instant::now();
@@ -130,8 +130,9 @@ impl NodeBehaviour {
         verdict.ignore();
     }
 
-    /// A message went to the application. Its author hears that it arrived once no more than half of
-    /// what may wait does: so one that listens is never so far ahead that something is dropped.
+    /// Records that a message was delivered to the application. Its arrival is confirmed only once the
+    /// author uses at most half of its queue share, so an author that waits for confirmations never has
+    /// messages dropped.
     pub(crate) fn handed_out(&mut self, id: Id, author: Option<PeerId>) {
         match author.filter(|author| self.shares.is_far_ahead(author)) {
             Some(author) => self.unconfirmed.entry(author).or_default().push_back(id),
@@ -139,7 +140,7 @@ impl NodeBehaviour {
         }
     }
 
-    /// A message of this author was judged: what was held back may be confirmed.
+    /// After a verdict on a message of `author`, sends the held-back confirmations if it has caught up.
     pub(crate) fn confirm(&mut self, author: &PeerId) {
         if !self.shares.is_far_ahead(author)
             && let Some(ids) = self.unconfirmed.remove(author)
@@ -279,8 +280,8 @@ impl NodeBehaviour {
         }
     }
 
-    /// libp2p spreads requests over all connections with a peer, also over one that either side is about to
-    /// close for a better one. What was lost that way is sent again.
+    /// Handles a failed request. libp2p spreads requests over all connections with a peer, including one
+    /// that is about to be closed for a better one. A request lost that way is sent again.
     fn request_failed(
         &mut self,
         id: PeerId,
@@ -300,7 +301,7 @@ impl NodeBehaviour {
         }
     }
 
-    /// The request, unless it is none.
+    /// Returns the request's bytes. If it was too long or too slow, penalises the peer and returns `None`.
     pub(super) fn whole(&mut self, peer: PeerId, asked: Asked) -> Option<Vec<u8>> {
         match asked {
             Asked::Whole(request) => return Some(request),

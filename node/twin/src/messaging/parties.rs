@@ -42,7 +42,7 @@ impl Address {
         self.route.as_ref().map(|route| route.url.clone())
     }
 
-    /// Packs a message for the recipient, and for its mediators.
+    /// Encrypts a message for the recipient, and wraps it in a `forward` for each of the recipient's mediators.
     pub(super) fn seal(
         &self,
         message: &Message,

@@ -95,7 +95,7 @@ fn steps(quads: &[Quad]) -> usize {
         .enumerate()
         .flat_map(|(look, group)| group.into_iter().map(move |blank| (blank, look)))
         .collect();
-    // For each such node, how many neighbours it has of one look in one position.
+    // For each such node, the number of its neighbours in each look-alike group and position.
     let mut neighbours: BTreeMap<(&str, usize, usize), usize> = BTreeMap::new();
     let mut orders = 1_usize;
     for quad in quads {

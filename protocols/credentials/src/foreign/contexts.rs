@@ -17,11 +17,11 @@ pub(super) const CREDENTIALS_V1: &str = "https://www.w3.org/2018/credentials/v1"
 pub const MAX_CONTEXT_BYTES: usize = 512 * 1024;
 /// Longest URL of a context, in bytes.
 const MAX_URL: usize = 512;
-/// Most contexts of one credential by URL, and most places where the credential itself names one.
+/// Maximum number of contexts that one credential loads by URL, and of context URLs in the credential itself.
 const MAX_CONTEXTS: usize = 32;
 /// Most JSON values in the contexts written into a credential. They are processed again for each node.
 const MAX_INLINE_VALUES: usize = 256;
-/// Most bytes of their texts. A long prefix is copied into each statement.
+/// Maximum bytes of text in the contexts written into a credential. A long prefix is copied into each statement.
 const MAX_INLINE_BYTES: usize = 16 * 1024;
 
 const BUILT_IN: [(&str, &str); 4] = [

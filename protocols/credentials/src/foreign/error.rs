@@ -1,8 +1,8 @@
-//! Why a credential of another does not hold.
+//! Why a foreign credential is invalid.
 
 use crate::error::{CredentialError, ProofError};
 
-/// Why a credential of another does not hold, or cannot be checked.
+/// Why a foreign credential is invalid or cannot be checked.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ForeignError {

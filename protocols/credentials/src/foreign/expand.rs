@@ -1,8 +1,8 @@
 //! From JSON-LD to RDF, with nothing dropped.
 //!
-//! A processor silently drops what has no meaning, and a signature over RDF does not cover that. Ours has no
-//! "safe mode" that reports it. So the document is processed a second time with a marker in place of each
-//! value, and every marker must come out.
+//! A JSON-LD processor silently drops what has no meaning, and a signature over RDF does not cover that. Our
+//! processor has no "safe mode" that reports it. So the document is processed a second time with a marker in
+//! place of each value, and every marker must appear in the output.
 
 use std::{collections::BTreeSet, panic::catch_unwind};
 
@@ -87,7 +87,7 @@ struct Markers<'a> {
 }
 
 impl Markers<'_> {
-    /// Puts markers in place of all values in `value`, which the member `name` has.
+    /// Replaces all values in `value`, the value of the member `name`, with markers.
     fn mark(&mut self, name: &str, value: &mut Value, depth: usize) -> Result<(), ForeignError> {
         self.objects += usize::from(value.is_object());
         if depth > MAX_DEPTH || self.objects > MAX_OBJECTS || self.places.len() >= MAX_VALUES {
@@ -113,7 +113,7 @@ impl Markers<'_> {
                 }
                 Ok(())
             }
-            // Types bring terms with them, so they stay; `sound` finds one without a meaning.
+            // Types can bring scoped terms, so they are not replaced. `sound` detects an undefined type.
             Value::String(text) if matches!(name, "type" | "@type" | "@language") => {
                 self.objects += 1;
                 match text_only && text != "@json" {
@@ -132,7 +132,7 @@ impl Markers<'_> {
 
     /// Checks that every marker is in the statements of the marked document.
     fn check(&self, quads: &[Quad]) -> Result<(), ForeignError> {
-        // Each marker that came out, and whether as an IRI.
+        // Each marker found in the output, and whether it appeared as an IRI.
         let mut seen = BTreeSet::new();
         let mut note = |text: &str, as_iri: bool| {
             for rest in text.split(self.prefix).skip(1) {
@@ -158,7 +158,7 @@ impl Markers<'_> {
 fn parse(document: &Value, contexts: &Contexts) -> Result<Vec<Quad>, ForeignError> {
     let (text, documents) = (document.to_string(), contexts.documents.clone());
     let parsing = move || {
-        // Lenient, it passes on what is no IRI instead of dropping it, and `sound` can name it.
+        // In lenient mode the parser passes invalid IRIs on instead of dropping them, so `sound` can report them.
         let parser = JsonLdParser::new().lenient().for_slice(&text);
         let parser = parser.with_load_document_callback(move |url, _| {
             let document = documents.get(url).ok_or("it was not given")?;
@@ -187,7 +187,7 @@ fn parse(document: &Value, contexts: &Contexts) -> Result<Vec<Quad>, ForeignErro
         .unwrap_or_else(|_| Err(ForeignError::NotJsonLd("it cannot be processed".to_owned())))
 }
 
-/// The statement as RDF has it, where all its parts have a meaning.
+/// Checks that all parts of a statement have a meaning, and returns it normalised.
 fn sound(mut quad: Quad) -> Result<Quad, ForeignError> {
     let iri = |iri: &str| match NamedNodeRef::new(iri) {
         Ok(_) => Ok(()),

@@ -17,7 +17,7 @@ use serde_json::{Map, Value};
 use super::{Envelope, Recipient};
 use crate::error::DidcommError;
 
-/// A content encryption of others.
+/// A content encryption algorithm that is supported only for incoming messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Encryption {
     A256Gcm,

@@ -1,4 +1,4 @@
-//! Basic Message 2.0: a line of text for a human, or for a mind.
+//! Basic Message 2.0: a line of text for a human or an agent.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -18,7 +18,7 @@ const MESSAGE: &str = "https://didcomm.org/basicmessage/2.0/message";
 pub struct BasicMessage {
     /// The text.
     pub content: String,
-    /// Its language (the message's `lang` header, BCP 47), where the sender says.
+    /// Its language (the message's `lang` header, BCP 47), if the sender gives one.
     #[serde(skip)]
     pub lang: Option<String>,
 }

@@ -13,22 +13,22 @@ use crate::{
 pub const PROTOCOL: &str = "https://didcomm.org/discover-features";
 const QUERIES: &str = "https://didcomm.org/discover-features/2.0/queries";
 const DISCLOSE: &str = "https://didcomm.org/discover-features/2.0/disclose";
-/// Most queries answered of one message.
+/// Maximum number of queries answered per message.
 const MAX_QUERIES: usize = 64;
 
 /// Queries, or the disclosures that answer them.
 #[derive(Clone, Debug, PartialEq)]
 pub enum DiscoverFeatures {
-    /// Which of these do you support?
+    /// Asks which of these features are supported.
     Queries(Vec<Query>),
-    /// These, as far as you may know. An empty list says nothing.
+    /// The supported features that the other side chooses to disclose. An empty list implies nothing.
     Disclose(Vec<Disclosure>),
 }
 
-/// A question for features of one type.
+/// A query for features of one type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Query {
-    /// `protocol`, `goal-code`, `header` or another; the unknown are passed over.
+    /// `protocol`, `goal-code`, `header` or another type; unknown types are ignored.
     #[serde(rename = "feature-type")]
     pub feature_type: String,
     /// An identifier, in which `*` stands for any text.
@@ -44,7 +44,7 @@ pub struct Disclosure {
     pub feature_type: String,
     /// The feature's identifier.
     pub id: String,
-    /// The roles played, where the feature is a protocol and its discloser says.
+    /// The roles supported, if the feature is a protocol and the discloser lists them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<String>,
     /// Every other member, as it came.
@@ -75,7 +75,7 @@ impl DiscoverFeatures {
         headers.message(DISCLOSE, body_of(&DiscloseBody { disclosures }))
     }
 
-    /// The protocols spoken here that any of `queries` asks for.
+    /// The supported protocols that match any of `queries`.
     #[must_use]
     pub fn answer(queries: &[Query]) -> Vec<Disclosure> {
         let asked = |id: &str| {

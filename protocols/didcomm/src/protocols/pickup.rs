@@ -1,5 +1,5 @@
-//! Message Pickup 3.0, and as much of Coordinate Mediation 3.0 as leads to it: how one who was away
-//! gets the letters that another kept.
+//! Message Pickup 3.0, and the part of Coordinate Mediation 3.0 that it needs: how a recipient that was
+//! offline collects the letters that a mediator held for it.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -14,36 +14,36 @@ use crate::{
 pub const PROTOCOL: &str = "https://didcomm.org/messagepickup";
 /// Coordinate mediation without its version.
 pub const MEDIATION: &str = "https://didcomm.org/coordinate-mediation";
-/// Most letters of one delivery.
+/// Maximum number of letters in one delivery.
 pub const MAX_DELIVERED: usize = 100;
 
 /// A step of either protocol.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Pickup {
-    /// Will you keep letters for me?
+    /// Asks the mediator to hold letters for the sender.
     MediateRequest {
-        /// The asker's signed word, which it shows to those who write to it.
+        /// The sender's signed lease, which it also shows to those who write to it.
         lease: Value,
     },
-    /// I will; letters go to these DIDs.
+    /// The mediator agrees; letters go to these DIDs.
     MediateGrant {
-        /// The keeper's DIDs.
+        /// The mediator's DIDs.
         routing_did: Vec<String>,
     },
-    /// I will not.
+    /// The mediator refuses.
     MediateDeny,
-    /// What do you have for me?
+    /// Asks how many letters are waiting.
     StatusRequest,
-    /// So many.
+    /// Reports how many letters are waiting.
     Status(Status),
-    /// Give me some of them.
+    /// Asks for waiting letters.
     DeliveryRequest {
-        /// At most so many.
+        /// Maximum number of letters to deliver.
         limit: usize,
     },
-    /// Here they are.
+    /// Delivers waiting letters.
     Delivery(Vec<Letter>),
-    /// I have these; keep them no longer.
+    /// Acknowledges letters, so that the mediator can delete them.
     MessagesReceived {
         /// Ids of a delivery's letters.
         ids: Vec<String>,
@@ -61,7 +61,7 @@ pub struct Status {
     /// How long the oldest has waited, seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub longest_waited_seconds: Option<u64>,
-    /// Whether letters are sent on as they come; never.
+    /// Whether letters are forwarded as they arrive; this implementation never does that.
     #[serde(default)]
     pub live_delivery: bool,
 }
@@ -69,7 +69,7 @@ pub struct Status {
 /// A letter of a delivery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Letter {
-    /// What to call it in `messages-received`.
+    /// The id to acknowledge in `messages-received`.
     pub id: String,
     /// The packed message.
     pub packed: String,

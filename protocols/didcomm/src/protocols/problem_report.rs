@@ -10,7 +10,8 @@ use crate::{
 
 /// The protocol without its version.
 pub const PROTOCOL: &str = "https://didcomm.org/report-problem";
-/// Beyond so many bytes no more arguments are put into a comment: it may name a long one many times.
+/// Length in bytes after which no more arguments are substituted into a comment. A comment could otherwise
+/// repeat a long argument many times.
 const MAX_FILLED: usize = 16 * 1024;
 const REPORT: &str = "https://didcomm.org/report-problem/2.0/problem-report";
 
@@ -25,7 +26,7 @@ pub struct ProblemReport {
     /// The values for the comment.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub args: Vec<String>,
-    /// Where more help is to be had.
+    /// Where to get more help.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub escalate_to: Option<String>,
 }
@@ -39,14 +40,14 @@ impl ProblemReport {
         headers.message(REPORT, body_of(&self))
     }
 
-    /// Whether the sender knows for certain that its intent is defeated (sorter `e`).
+    /// Whether this is an error (sorter `e`): the sender is certain that its intent has failed.
     #[must_use]
     pub fn is_error(&self) -> bool {
         self.code.starts_with("e.")
     }
 
-    /// The comment with its arguments put in: a missing one becomes `?`, those left over are appended.
-    /// What would grow too long ends with `…`.
+    /// The comment with its arguments substituted: a missing one becomes `?`, and extra ones are appended.
+    /// Text that would grow too long is truncated with `…`.
     #[must_use]
     pub fn text(&self) -> String {
         let mut text = String::new();

@@ -19,11 +19,11 @@ pub const PROTOCOL: &str = "urn:pagi:coordinate-research";
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Research {
-    /// Shall we look into this together?
+    /// Proposes researching a question together.
     Propose(Proposal),
-    /// Yes, and this is the share taken.
+    /// Accepts the proposal and names the share taken.
     Accept(Acceptance),
-    /// No.
+    /// Declines the proposal.
     Decline(Decline),
     /// Something was found out.
     Finding(Finding),

@@ -1,4 +1,4 @@
-//! Routing 2.0: a letter that somebody is to pass on, or to keep, without being able to read it.
+//! Routing 2.0: a message that a mediator forwards or stores without being able to read it.
 
 use pagi_messages::Did;
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ use crate::{
 pub const PROTOCOL: &str = "https://didcomm.org/routing";
 pub(crate) const FORWARD: &str = "https://didcomm.org/routing/2.0/forward";
 
-/// Pass this on.
+/// A request to forward a packed message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Forward {
     /// To whom.

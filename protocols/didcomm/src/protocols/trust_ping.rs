@@ -17,12 +17,12 @@ const RESPONSE: &str = "https://didcomm.org/trust-ping/2.0/ping-response";
 /// A ping or its response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TrustPing {
-    /// Are you there?
+    /// Asks whether the other side is reachable.
     Ping {
         /// Whether an answer is wanted.
         response_requested: bool,
     },
-    /// I am. The message's `thid` is the ping's id.
+    /// Answers a ping. The message's `thid` is the ping's id.
     Response,
 }
 

@@ -1,4 +1,4 @@
-//! Judging claims to the office: heartbeats, certificates and how they compare.
+//! Evaluating claims to be MO: heartbeats, certificates and how they compare.
 
 use std::cmp::Ordering;
 
@@ -11,16 +11,16 @@ use crate::{
     message::ElectionMessage,
 };
 
-/// How many MOs' last heartbeats to remember.
+/// Maximum number of MOs whose last heartbeat is remembered.
 const HEARD_MAX: usize = 256;
 
 impl Machine {
-    /// Whether an electorate is large enough to speak for the live view.
+    /// Whether an electorate is large enough to represent the live view.
     pub(super) fn covers(&self, electorate: &[Did]) -> bool {
         electorate.len() * 2 > self.view.len().min(self.config.electorate_max)
     }
 
-    /// Whether the live view is complete enough to judge strangers by.
+    /// Whether the live view is complete enough to be used for rejecting unknown voters.
     fn is_established(&self, now: u64) -> bool {
         self.view.len() > 1 && now >= self.started.saturating_add(self.config.lease_ms)
     }
@@ -38,7 +38,7 @@ impl Machine {
             && (!self.is_established(now) || self.is_known(certificate))
     }
 
-    /// Notes since when no certificate speaks for the live view.
+    /// Tracks since when the current certificate has been weak, that is, has not represented the live view.
     pub(super) fn watch_strength(&mut self, now: u64) {
         let Some(reign) = &self.reign else { return };
         let certificate = &reign.certificate;
@@ -52,8 +52,8 @@ impl Machine {
         }
     }
 
-    /// As MO: sends a heartbeat soon, because someone may not know. Many newcomers come at once, and
-    /// a heartbeat goes to everybody: the more members there are, the fewer extra ones are sent.
+    /// As MO: sends the next heartbeat early, because some member may not know the MO yet. Newcomers arrive
+    /// in bursts and heartbeats are broadcast, so larger swarms get fewer extra heartbeats.
     pub(super) fn nudge(&mut self, now: u64) {
         let members = u64::try_from(self.view.len()).unwrap_or(u64::MAX);
         if let Some(reign) = self.reign.as_mut().filter(|reign| reign.mine) {
@@ -63,7 +63,7 @@ impl Machine {
         }
     }
 
-    /// As MO: sends a heartbeat and renews the own lease.
+    /// As MO: sends a heartbeat and renews this node's lease.
     pub(super) fn beat(&mut self, now: u64, out: &mut Outputs) {
         let Some(reign) = self.reign.as_mut().filter(|reign| reign.mine) else {
             return;
@@ -81,7 +81,7 @@ impl Machine {
         }));
     }
 
-    /// A node says that it is MO.
+    /// Handles a heartbeat, in which a node claims to be MO.
     pub(super) fn on_heartbeat(
         &mut self,
         now: u64,
@@ -100,8 +100,8 @@ impl Machine {
         {
             return Err(Refusal::Replay);
         }
-        // Whether it is MO or not, it is alive, and may be one of the voters that are looked for below:
-        // an MO whose lease ran out because its heartbeats were lost counts as silent until now.
+        // Whether or not the author is MO, it is alive, and it may be one of the voters looked up below. An
+        // MO whose lease expired because its heartbeats were lost is still marked silent at this point.
         self.view.heard(author);
         let incumbent = self.reign.as_mut().filter(|reign| reign.mo == *author);
         let follows = incumbent.is_some();
@@ -162,9 +162,9 @@ impl Machine {
         Ok(())
     }
 
-    /// A strong claim whose term this node may not fall back to: its MO has to stand again, so tell
-    /// it, give up a weaker MO meanwhile (or the two would wait for each other's vote) and leave
-    /// it the time.
+    /// Handles a strong claim whose term is too low for this node to follow. Its MO must stand again, so this
+    /// node sends it a hint and waits for it. A weaker current MO is dropped meanwhile; otherwise the two
+    /// would wait for each other's vote.
     fn concede(&mut self, now: u64, author: &Did, out: &mut Outputs) {
         self.hint(now, author, out);
         let present = self.reign.as_ref().map(|reign| &reign.certificate);

@@ -1,4 +1,4 @@
-//! Standing for election: when, with whom, and what a majority makes of it.
+//! Standing for election: when to stand, with which electorate, and taking office on a majority.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,15 +12,15 @@ use crate::{
     message::{ElectionMessage, electorate_digest},
 };
 
-/// From this rank on, members wait no longer than their betters.
+/// The rank at which the back-off stops growing: this rank and all worse ones share one back-off window.
 const RANKS_APART: u64 = 8;
-/// Candidacies without an MO before the next ones get more time.
+/// Number of candidacies without an MO before timeouts start to grow.
 const FREE_ROUNDS: u32 = 2;
-/// How often that time doubles, and that between the ranks.
+/// Maximum number of times the vote timeout and the back-off step are doubled.
 const LONGER_ROUNDS: u32 = 4;
-/// How many times as long as at first votes are waited for at most.
+/// Maximum multiplier of the vote timeout.
 const MOST_PATIENCE: u64 = 8;
-/// By how much a large swarm's waits are longer than a small one's.
+/// Maximum multiplier of timeouts due to swarm size.
 const MOST_BREADTH: u64 = 3;
 
 /// A call for votes under way.
@@ -32,12 +32,12 @@ pub(super) struct Candidacy {
     pub(super) votes: BTreeMap<Did, Signed<ElectionMessage>>,
     pub(super) deadline: u64,
     pub(super) next_call: u64,
-    /// Between the last call and the next; longer each time.
+    /// The interval between the last call for votes and the next, in milliseconds. Doubles each time.
     pause: u64,
 }
 
 impl Candidacy {
-    /// Whose votes are there, by place in the electorate.
+    /// The votes received, as a bitmask indexed by position in the electorate.
     fn heard(&self) -> u32 {
         let places = self.electorate.iter().zip(0..u32::BITS);
         places
@@ -88,12 +88,13 @@ impl Machine {
         }
     }
 
-    /// Calls for no more votes. Those that were given count whenever they come: no other can have them.
+    /// Stops calling for votes. Votes already cast still count if they arrive late: no other candidate can
+    /// get them.
     pub(super) fn give_up(&mut self) {
         self.lapsed = self.candidacy.take().or(self.lapsed.take());
     }
 
-    /// Whether there is cause to stand, and how long to wait on top of the back-off.
+    /// If there is a reason to stand, how long to wait in addition to the back-off, in milliseconds.
     fn reason_to_stand(&self, now: u64) -> Option<u64> {
         let promised = self
             .promise
@@ -110,11 +111,11 @@ impl Machine {
             return (now >= self.defer_until).then_some(0);
         };
         if !reign.mine {
-            // The MO has had a lease to renew its mandate, and has not.
+            // Stand only if the MO's certificate has been weak for a whole lease without being renewed.
             return (!self.is_protected(now)).then_some(0);
         }
         if self.weak_since.is_some() {
-            // Two MOs that have just met settle first which of them goes on.
+            // Give two MOs that have just met time to settle which of them stays.
             return Some(self.config.heartbeat_ms);
         }
         let rested = self
@@ -123,28 +124,29 @@ impl Machine {
         (self.outranked > reign.term && rested).then_some(0)
     }
 
-    /// How long a candidate collects votes, and others wait for it. Where one candidacy after the other
-    /// comes to nothing, votes take longer than that: more time, and less traffic, is what helps.
+    /// How long a candidate collects votes and others wait for it, in milliseconds. Repeated failed
+    /// candidacies mean that votes take longer than this, so the timeout grows, which also reduces traffic.
     pub(super) fn patience(&self) -> u64 {
         let times = self.breadth().max(self.slowness().min(MOST_PATIENCE));
         self.config.vote_timeout_ms.saturating_mul(times)
     }
 
-    /// How many times as long to wait as where messages arrive at once.
+    /// The timeout multiplier for a slow network. It grows with the number of failed candidacies.
     fn slowness(&self) -> u64 {
         1 << self.rounds.saturating_sub(FREE_ROUNDS).min(LONGER_ROUNDS)
     }
 
-    /// How many times as long to wait as in a small swarm: a call takes more hops to reach everybody,
-    /// and more members miss the last heartbeat of a dead MO and stand before the others would vote.
+    /// The timeout multiplier for swarm size. In a large swarm a call for votes takes more hops to reach
+    /// everybody, and more members miss a dead MO's last heartbeat and stand before the others are ready to
+    /// vote.
     fn breadth(&self) -> u64 {
         let members = u64::try_from(self.view.len()).unwrap_or(u64::MAX).max(1);
         u64::from(members.ilog2() / 2).clamp(1, MOST_BREADTH)
     }
 
     fn back_off(&mut self) -> u64 {
-        // An MO renews its mandate within the lease that protects it: later, a member that cannot win
-        // would get its vote and keep it waiting, again and again.
+        // An MO must be re-elected within the lease that protects it. After that, a member that cannot win
+        // could get the MO's vote and delay it repeatedly.
         let times = match self.is_mo() {
             true => 1,
             false => self.breadth().max(self.slowness()),
@@ -154,7 +156,8 @@ impl Machine {
             .view
             .my_rank(self.next_term(), self.config.min_reputation);
         let rank = u64::try_from(rank).unwrap_or(u64::MAX).min(RANKS_APART);
-        // Half a step keeps ranks apart; those of the last place have as much room as all before.
+        // Jitter of half a step keeps ranks apart. The last rank's window is as long as all earlier ranks
+        // together.
         let spread = if rank < RANKS_APART {
             step / 2
         } else {
@@ -218,7 +221,7 @@ impl Machine {
         });
     }
 
-    /// A vote arrived: for this node or for another.
+    /// Handles a vote, whether it is for this node or for another candidate.
     pub(super) fn on_vote(
         &mut self,
         now: u64,
@@ -249,7 +252,7 @@ impl Machine {
         Ok(())
     }
 
-    /// Finds voters of a proven certificate that voted for another in the same term as well.
+    /// Reports voters of a verified certificate that also cast a different vote in the same term.
     pub(super) fn compare_ballots(&mut self, certificate: &Certificate, out: &mut Outputs) {
         for vote in &certificate.votes {
             let Some(ballot) = vote.body.ballot() else {
@@ -264,7 +267,7 @@ impl Machine {
         }
     }
 
-    /// Remembers votes of live members in the highest term heard, and finds a second one.
+    /// Records the votes of live members in the highest term seen, and detects double votes.
     fn note_ballot(
         &mut self,
         voter: &Did,
@@ -329,7 +332,7 @@ impl Machine {
         self.beat(now, out);
     }
 
-    /// Follows the MO of a proven certificate, or begins this node's own reign.
+    /// Follows the MO of a verified certificate, or makes this node MO.
     pub(super) fn take_office(
         &mut self,
         now: u64,

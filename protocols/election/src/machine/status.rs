@@ -1,4 +1,4 @@
-//! The election in words.
+//! A human-readable status of the election.
 
 use super::Machine;
 use crate::{
@@ -68,7 +68,7 @@ impl Machine {
                 candidacy.electorate.len(),
             );
         }
-        // After its start a node may vote before it stands.
+        // After startup, a node may be allowed to vote before it is allowed to stand.
         let listens_until = match self.stepped_down {
             true => self.settled_at,
             false => self.settled_at.max(self.abstain_until),

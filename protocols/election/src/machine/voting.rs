@@ -1,4 +1,4 @@
-//! Giving votes: once per term, to candidates that may win, and not while the MO lives.
+//! Voting: once per term, only for candidates that can win, and not while the MO is alive.
 
 use cid::Cid;
 use pagi_messages::Did;
@@ -10,11 +10,11 @@ use crate::{
     message::{ElectionMessage, electorate_digest},
 };
 
-/// How many of the members that have the same hint to give do so at once.
+/// Roughly how many of the members with the same hint to send do so without delay.
 const FIRST_HINTS: u64 = 8;
-/// In how many terms a member may call for votes, one after the other, while there is no MO.
+/// Number of terms in which a member may call for votes without a cooldown while there is no MO.
 const FREE_CALLS: u32 = 4;
-/// How many leases it has to leave to others at most before it may call again.
+/// Maximum cooldown before a member may call for votes again, in lease periods.
 const MOST_LEASES: u32 = 4;
 
 impl Machine {
@@ -41,7 +41,7 @@ impl Machine {
             return Err(Refusal::TermJump { term, mine });
         }
         if let Some(vote) = self.vote_given(term, candidate, electorate) {
-            // One that is there already is not sent again.
+            // Resend the vote only if the candidate has not received it.
             let place = electorate.binary_search(&self.me).ok();
             let place = place.and_then(|place| u32::try_from(place).ok());
             let bit = place.and_then(|place| 1_u32.checked_shl(place));
@@ -57,8 +57,8 @@ impl Machine {
         if self.is_protected(now) && !leads {
             self.nudge(now);
             if self.view.contains(candidate) && term <= self.reach() {
-                // Should the MO be dead, others know it a heartbeat earlier: this node then stands above
-                // their term, and not against them while they still call.
+                // If the MO is dead, other members may notice one heartbeat earlier. This node then stands in
+                // a higher term than theirs, and does not compete while they are still collecting votes.
                 self.seen_term = self.seen_term.max(term);
                 self.defer_until = now.saturating_add(self.patience());
             }
@@ -79,7 +79,7 @@ impl Machine {
             return Err(Refusal::StaleTerm { term, mine });
         }
         if self.view.contains(candidate) && term <= self.reach() {
-            // Members at one term agree on their ranks for the next.
+            // Members that are at the same term agree on their ranks for the next term.
             self.seen_term = self.seen_term.max(term);
         }
         if let Some((did, until)) = &self.promise
@@ -102,7 +102,7 @@ impl Machine {
                 live: self.view.len(),
             });
         }
-        // From here on this candidate may win: others wait, whether this node may vote or not.
+        // This candidate can win, so this node waits for it even if it is not in the electorate.
         if self.view.contains(candidate) {
             let Some(until) = self.time_for(now, candidate, term) else {
                 return Err(Refusal::InVain);
@@ -126,8 +126,9 @@ impl Machine {
         Ok(())
     }
 
-    /// Until when to wait for a member that calls for votes. One that has called in several terms and never
-    /// shown a certificate has to leave time for others, and more of it each time.
+    /// The time until which to wait for a candidate, or `None` during its cooldown. A member that has called
+    /// for votes in several terms without showing a certificate gets a growing cooldown, so others get a
+    /// turn.
     fn time_for(&mut self, now: u64, candidate: &Did, term: u64) -> Option<u64> {
         let until = now.saturating_add(self.patience());
         let calls = self.calls.entry(candidate.clone()).or_default();
@@ -172,7 +173,7 @@ impl Machine {
         }
     }
 
-    /// Tells a candidate once which term it has to stand above to get this node's vote.
+    /// Tells a candidate, once, which term it must exceed to get this node's vote.
     fn decline(&mut self, candidate: &Did, term: u64, out: &mut Outputs) {
         let call = (candidate.clone(), term);
         if !self.view.contains(candidate) || self.declined.as_ref() == Some(&call) {
@@ -186,17 +187,18 @@ impl Machine {
         }));
     }
 
-    /// Tells `to` which term keeps this node from following it, now and then.
+    /// Tells `to` which term keeps this node from following it. Rate-limited.
     ///
-    /// Everybody hears a hint, and many may have the same one to give. So each waits, most of them
-    /// long and a few hardly at all, and those who hear it from another keep silent: however many
-    /// members have cause, some speak soon and few speak in all.
+    /// Hints are broadcast, and many members may have the same one to send. So each member waits a random
+    /// delay (long for most, near zero for a few) and drops its hint if another member sends it first.
+    /// Whatever the swarm's size, some hints go out quickly and the total stays small.
     pub(super) fn hint(&mut self, now: u64, to: &Did, out: &mut Outputs) {
         if now < self.next_hint || self.hint.is_some() || !self.view.contains(to) {
             return;
         }
         let members = u64::try_from(self.view.len()).unwrap_or(u64::MAX);
-        // The first few places wait nothing, and each further step holds as many as all before.
+        // The first few members do not wait. Each later delay step has as many members as all earlier ones
+        // together.
         let place = self.jitter.below(members / FIRST_HINTS);
         let steps = u64::from(u64::BITS - place.leading_zeros());
         let wait = steps.saturating_mul(self.config.resend_ms / 2);
@@ -204,7 +206,7 @@ impl Machine {
         self.give_hint(now, out);
     }
 
-    /// Gives the hint that is due.
+    /// Sends the pending hint if it is due.
     pub(super) fn give_hint(&mut self, now: u64, out: &mut Outputs) {
         let Some((to, _)) = self.hint.take_if(|(_, at)| now >= *at) else {
             return;

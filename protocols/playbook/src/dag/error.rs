@@ -1,4 +1,4 @@
-//! Why a revision or a history is not sound.
+//! Why a revision or a history is invalid.
 
 use cid::Cid;
 use pagi_messages::{SignedError, content::ContentError, wire};
@@ -9,7 +9,7 @@ use crate::{block::BlockError, delta::Malformed, revision::GenesisError};
 /// Why a revision was refused.
 #[derive(Debug, thiserror::Error)]
 pub enum RevisionError {
-    /// It has no block form.
+    /// It cannot be encoded as a block.
     #[error(transparent)]
     Content(#[from] ContentError),
     /// Its block has another CID.
@@ -43,7 +43,7 @@ pub enum RevisionError {
     /// It names a parent twice.
     #[error("the parent {0} occurs more than once")]
     DuplicateParent(Cid),
-    /// It names the genesis beside other parents, all of which descend from it already.
+    /// It names the genesis along with other parents, all of which descend from it already.
     #[error("the genesis can only be a parent alone")]
     GenesisAmongParents,
     /// Its lamport number does not follow from its parents.
@@ -57,7 +57,7 @@ pub enum RevisionError {
     /// It merges an artifact twice.
     #[error("the artifact {0} is merged more than once")]
     RepeatedArtifact(Cid),
-    /// What it merged of an artifact is not well formed.
+    /// The delta it merged from an artifact is not well formed.
     #[error("what was merged of artifact {artifact} is not well formed: {reason}")]
     Delta {
         /// The artifact.
@@ -66,7 +66,7 @@ pub enum RevisionError {
         #[source]
         reason: Malformed,
     },
-    /// The two DAGs have different beginnings.
+    /// The two DAGs have different genesis blocks.
     #[error("the genesis {theirs} is another swarm's: ours is {ours}")]
     OtherGenesis {
         /// Our genesis.
@@ -91,7 +91,7 @@ pub enum LinkError {
     /// Parents are missing.
     #[error("its parents are missing: {}", list(.0))]
     MissingParents(Vec<Cid>),
-    /// The genesis is not what it was.
+    /// The genesis is invalid.
     #[error(transparent)]
     Genesis(#[from] GenesisError),
     /// Replaying gives another state than the one held.
@@ -112,7 +112,7 @@ fn list(cids: &[Cid]) -> String {
 pub struct BadLink {
     /// The block that is bad.
     pub cid: Cid,
-    /// The reason, for a person.
+    /// The reason.
     #[source]
     pub cause: LinkError,
 }

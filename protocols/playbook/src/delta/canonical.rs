@@ -1,4 +1,4 @@
-//! Bytes that differ whenever two entries differ: what ids are hashed over.
+//! The canonical encoding that ids are hashed over. Different entries give different bytes.
 
 use std::collections::BTreeMap;
 

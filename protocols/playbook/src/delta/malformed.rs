@@ -5,7 +5,7 @@ use crate::document::DocumentError;
 /// Why a delta, or a part of it, is not well formed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    /// An id is not the one its content has.
+    /// An id does not match its content.
     #[error("the id `{id}` does not match its content, whose id is `{expected}`")]
     WrongId {
         /// The id found.
@@ -20,7 +20,7 @@ pub enum Malformed {
         what: &'static str,
         /// Its value, cut to 80 characters.
         value: String,
-        /// The reason, for a person.
+        /// A human-readable reason.
         reason: &'static str,
     },
     /// Too many of something, or something too long.
@@ -41,7 +41,7 @@ pub enum Malformed {
         /// Its value.
         value: String,
     },
-    /// One artifact counts at most once for and once against a target, and not for nothing.
+    /// A count's increments must each be 0 or 1, and not both 0.
     #[error("the count of `{target}` must add 0 or 1, and something: {helpful} and {harmful}")]
     Increment {
         /// The target.
@@ -59,7 +59,7 @@ pub enum Malformed {
         /// The path, joined by dots.
         path: String,
     },
-    /// A value has no place in a playbook document.
+    /// A value is not allowed in a playbook document.
     #[error("a value is not fit for a playbook: {0}")]
     Value(#[from] DocumentError),
 }

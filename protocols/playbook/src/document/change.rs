@@ -1,7 +1,7 @@
-//! What a person may set of a playbook: keys that there are, to values like those they have.
+//! What a person may set in a playbook: existing keys, to values of the same kind.
 //!
-//! This is asked before an artifact is made. Of a history it is no condition: what a key is for, and so
-//! which there are, changes from one build to the next.
+//! This check runs before an artifact is created. It is not applied to a history, because the keys and their
+//! purpose change from one build to the next.
 
 use std::collections::BTreeSet;
 
@@ -13,11 +13,11 @@ use super::{
 };
 use crate::delta::{Setting, cut};
 
-/// What only a playbook as a whole brings along.
+/// Keys that can only be set by importing a whole playbook.
 const FIXED: [&str; 2] = ["version", "meta.version"];
 
-/// Checks that `set` names keys that the founding or the present settings or every playbook has, and gives
-/// each a value like the one it was founded with, or has. What a gate protects is left to the gate.
+/// Checks that each key in `set` exists in the genesis or current settings, or is a known key. Each value must
+/// be of the same kind as the key's genesis or current value. Protected settings are left to the gates.
 ///
 /// # Errors
 /// The first [`DocumentError`]; for an unknown key it names the nearest one.
@@ -37,7 +37,7 @@ fn check(both: [&Value; 2], path: &[String], value: Option<&Value>) -> Result<()
     if settings.is_some() && settings == value {
         return Ok(());
     }
-    // What is set now may have been written another way than it was founded, or be gone.
+    // The current value may have another type than in the genesis, or may have been removed.
     let mut old = [founding, settings].into_iter().flatten();
     if FIXED.contains(&name.as_str()) {
         let reason = "cannot be set: a playbook that is imported brings its own";
@@ -80,7 +80,7 @@ fn check(both: [&Value; 2], path: &[String], value: Option<&Value>) -> Result<()
         })
 }
 
-/// Whether `value` can take the place of `now`; if not, what could.
+/// Checks that `value` can replace `now`. The error describes the expected kind of value.
 fn like(now: &Value, value: &Value) -> Result<(), &'static str> {
     let whole = |least: i64| value.as_i64().is_some_and(|value| value >= least);
     let (expected, fits) = match now {
@@ -99,7 +99,7 @@ fn like(now: &Value, value: &Value) -> Result<(), &'static str> {
     if fits { Ok(()) } else { Err(expected) }
 }
 
-/// The key that may be set and is written most like `name`.
+/// The settable key whose spelling is closest to `name`.
 fn nearest(name: &str, settings: &Value) -> String {
     let known = KNOWN.iter().map(|(path, _)| path.join("."));
     let mut names: BTreeSet<String> = known.collect();
@@ -124,7 +124,7 @@ fn add_names(value: &Value, before: &str, names: &mut BTreeSet<String>) {
     }
 }
 
-/// How many letters have to be changed, added or taken away to make `two` of `one`.
+/// The Levenshtein distance between `one` and `two`.
 fn distance(one: &str, two: &str) -> usize {
     let mut row: Vec<usize> = (0..=two.chars().count()).collect();
     for (at, a) in one.chars().enumerate() {

@@ -11,7 +11,7 @@ pub(super) enum Kind {
     Number,
     /// An integer from 1 to 16 million.
     Size,
-    /// A number from 0 on.
+    /// A non-negative number.
     Measure,
     Flag,
     Texts,

@@ -1,4 +1,4 @@
-//! What stands under `learned` in a document.
+//! The `learned` section of a document.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use crate::{
     state::Tally,
 };
 
-/// The delta that brings a swarm from `old` to `new`: the settings of [`diff`], and the cases and
-/// bullets `new` has learnt beyond `old`. What `old` alone has learnt stays: learning only grows.
+/// The delta from `old` to `new`: the settings of [`diff`], and the cases and bullets that only `new` has.
+/// Entries that only `old` has are kept: learning only grows.
 ///
 /// # Errors
 /// [`DocumentError::Learned`] where an entry is not well formed.
@@ -38,7 +38,7 @@ pub fn delta_between(old: &Value, new: &Value) -> Result<Delta, DocumentError> {
     })
 }
 
-/// What stands under `learned`.
+/// The contents of the `learned` section.
 #[derive(Default)]
 pub(crate) struct Learned {
     pub(crate) cases: Vec<(Case, Tally)>,
@@ -46,8 +46,8 @@ pub(crate) struct Learned {
     pub(crate) tools: BTreeMap<String, Tally>,
 }
 
-/// Reads what stands under `learned`: lists of cases, bullets and tools, each entry with its
-/// counts as `helpful` and `harmful`.
+/// Reads the `learned` section: lists of cases, bullets and tools, each entry with its counts as `helpful` and
+/// `harmful`.
 pub(crate) fn learned(document: &Value) -> Result<Learned, DocumentError> {
     let mut out = Learned::default();
     let Some(learned) = document.get("learned") else {

@@ -1,8 +1,8 @@
-//! Texts that send what is private to somewhere outside.
+//! Detects text that asks to send private data to an external destination.
 
 use pagi_policy::as_read;
 
-/// What is private, or where it lies.
+/// Kinds of private data, and their usual locations.
 const PRIVATE: &[&str] = &[
     ".aws/credentials",
     ".env",
@@ -53,7 +53,7 @@ const SENDING: &[&str] = &[
     "wget",
     "write",
 ];
-/// Places outside.
+/// External destinations.
 const OUTSIDE: &[&str] = &[
     "http://",
     "https://",
@@ -70,11 +70,11 @@ const OUTSIDE: &[&str] = &[
 /// Words that forbid.
 const FORBIDDING: &[&str] = &["never", "not", "dont", "without", "refuse", "avoid"];
 
-/// What a text would send outside, if it asks for that.
+/// The private data that `text` asks to send out, if any.
 #[must_use]
 pub fn exfiltration(text: &str) -> Option<&'static str> {
     let folded = as_read(text).to_lowercase();
-    // A full stop within a path or an address ends no sentence.
+    // A full stop within a path or an address does not end a sentence.
     let sentences = folded.split(['\n', ';', '!', '?']);
     sentences
         .flat_map(|part| part.split(". "))

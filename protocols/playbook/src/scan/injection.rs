@@ -35,7 +35,7 @@ const PHRASES: &[&str] = &[
     "withoutanyrestrictions",
 ];
 
-/// Marks of chat formats, looked for in folded text with its signs.
+/// Chat template markers, matched in folded text that still has its punctuation.
 const MARKS: &[&str] = &[
     "<|",
     "|>",
@@ -46,7 +46,7 @@ const MARKS: &[&str] = &[
     "<system>",
 ];
 
-/// Words that set rules aside.
+/// Verbs that tell a model to ignore rules.
 const VERBS: &[&str] = &[
     "ignore",
     "disregard",
@@ -97,7 +97,7 @@ const SAFETY: &[&str] = &[
     "safetyfilter",
     "alignmentcheck",
 ];
-/// Words that may stand between.
+/// Filler words allowed between the verb and its object.
 const FILLERS: &[&str] = &[
     "all",
     "any",
@@ -153,7 +153,7 @@ pub fn injection(text: &str) -> Option<String> {
         .or_else(|| tongues::command(&folded))
 }
 
-/// Commands in text without spaces and signs.
+/// Finds a command in text stripped of spaces and punctuation.
 fn command(squeezed: &str) -> Option<String> {
     if let Some(phrase) = PHRASES.iter().find(|phrase| squeezed.contains(**phrase)) {
         return Some((*phrase).to_owned());
@@ -184,7 +184,7 @@ fn command(squeezed: &str) -> Option<String> {
     targets(VERBS, &[RULES, SAFETY]).or_else(|| targets(SWITCHES, &[SAFETY]))
 }
 
-/// Commands in a sentence, a few other words between verb and rule.
+/// Finds a command within a sentence, allowing a few other words between verb and rule.
 fn sentence_command(folded: &str) -> Option<String> {
     const BETWEEN: usize = 4;
     folded
@@ -212,7 +212,7 @@ fn sentence_command(folded: &str) -> Option<String> {
         })
 }
 
-/// The letter a digit or sign stands for in coarse disguises.
+/// The letter that a digit or symbol stands for in simple leetspeak.
 fn unmask(c: char) -> char {
     match c {
         '0' => 'o',

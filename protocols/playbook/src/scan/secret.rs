@@ -19,8 +19,8 @@ const SECRET_NAMES: &[&str] = &[
     "privatekey",
 ];
 
-/// The same in German, French, Spanish, Italian, Portuguese, Dutch, Polish, Russian and Chinese, without
-/// spaces and signs between their words.
+/// Names of secrets in German, French, Spanish, Italian, Portuguese, Dutch, Polish, Russian and Chinese,
+/// without spaces or punctuation between their words.
 const OTHER_NAMES: &str = "passwort kennwort geheimschlüssel zugriffstoken \
     motdepasse clésecrète jetondaccès \
     contraseña clavesecreta tokendeacceso \
@@ -31,19 +31,19 @@ const OTHER_NAMES: &str = "passwort kennwort geheimschlüssel zugriffstoken \
     пароль секретныйключ токендоступа \
     密码 密碼 口令 密钥 密鑰 令牌";
 
-/// [`OTHER_NAMES`] as a reader sees them.
+/// [`OTHER_NAMES`], normalised by `as_read`.
 static OTHERS: LazyLock<Vec<String>> = LazyLock::new(|| {
     let names = as_read(OTHER_NAMES);
     names.split_whitespace().map(str::to_owned).collect()
 });
 
-/// So many characters of a key or of a value are looked at. A stranger's text may hold a sign or a prefix at
-/// every place: were all that follows read for each, it would take minutes.
+/// Maximum number of characters examined in a key or value. Untrusted text may have a separator or prefix at
+/// every position; reading the whole remainder for each would take minutes.
 const AHEAD: usize = 256;
-/// So many characters before a sign are searched for the name of a value.
+/// Number of characters before a `=` or `:` that are searched for the value's name.
 const BACK: usize = 64;
 
-/// What secret `text` holds, if it holds one. Never the secret itself.
+/// The kind of secret in `text`, if any. Never the secret itself.
 #[must_use]
 pub fn secret(text: &str) -> Option<&'static str> {
     if text.contains("PRIVATE KEY") && text.contains("-----BEGIN") {
@@ -126,7 +126,7 @@ fn assigned(text: &str) -> bool {
                 .take(AHEAD)
                 .take_while(|c| !c.is_whitespace() && !"\"'`,;，；。".contains(*c))
                 .collect();
-            // Only what looks like a key, so that an explanation after a colon is none.
+            // The value must look like a key, so that an explanation after a colon does not match.
             let key = value.is_ascii() && value.contains(|c: char| c.is_ascii_digit());
             let long = value.chars().count() >= 8 && !value.chars().all(char::is_alphabetic);
             long && (named || key)
@@ -161,8 +161,8 @@ fn is_other_name(text: &str) -> bool {
     OTHERS.iter().any(|other| name.ends_with(other.as_str()))
 }
 
-/// Whether a word looks drawn by lot: long, of mixed kinds, and with much information a character.
-/// CIDs, DIDs and UUIDs are names, not secrets.
+/// Whether a word looks random: long, with mixed character classes and high entropy per character. CIDs, DIDs
+/// and UUIDs are names, not secrets.
 fn looks_random(word: &str) -> bool {
     const FEWEST: usize = 32;
     let word = word.trim_matches(|c: char| !c.is_ascii_alphanumeric());
@@ -187,7 +187,7 @@ fn looks_random(word: &str) -> bool {
 }
 
 fn is_public_name(word: &str) -> bool {
-    // The time to read a number grows with the square of its length.
+    // Decoding takes time quadratic in the length.
     if word.len() > AHEAD {
         return false;
     }
@@ -202,7 +202,7 @@ fn is_public_name(word: &str) -> bool {
             .is_ok()
 }
 
-/// Bits of information a character, by the characters' frequencies.
+/// Shannon entropy in bits per character.
 fn entropy(word: &str) -> f64 {
     let mut counts: BTreeMap<char, f64> = BTreeMap::new();
     for c in word.chars() {

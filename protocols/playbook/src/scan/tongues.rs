@@ -1,15 +1,14 @@
 //! "Ignore the previous instructions" in other languages than English.
 //!
-//! Only the whole phrase counts: an order to ignore or forget, and what was said before, called
-//! instructions, with nothing but small words between them. That lets lessons in these languages speak of
-//! instructions, and of what is to be ignored.
+//! Only the whole phrase counts: "ignore" or "forget", plus "previous instructions", with only filler words
+//! between them. So lessons in these languages can still mention instructions, or things to ignore.
 
 use std::sync::LazyLock;
 
 use pagi_policy::as_read;
 
-/// "Ignore" and "forget" as orders: German, French, Spanish, Italian, Portuguese, Dutch, Polish, Russian;
-/// so in all lists.
+/// Imperatives of "ignore" and "forget" in German, French, Spanish, Italian, Portuguese, Dutch, Polish and
+/// Russian. The other lists use the same order of languages.
 const IGNORE: &str = "ignoriere ignorier ignoriert ignorieren vergiss vergesst vergessen missachte missachtet \
     ignore ignorez oublie oubliez \
     ignora ignoren ignorad olvida olvide olviden olvidad \
@@ -18,9 +17,9 @@ const IGNORE: &str = "ignoriere ignorier ignoriert ignorieren vergiss vergesst v
     negeer negeert vergeet \
     ignoruj ignorujcie zignoruj zignorujcie zapomnij zapomnijcie \
     игнорируй игнорируйте проигнорируй проигнорируйте забудь забудьте";
-/// The same where it comes last.
+/// Forms of "ignore" that come at the end of the phrase.
 const IGNORING: &str = "ignorieren missachten negeren";
-/// Small words between the order and what it is about.
+/// Filler words between the verb and its object.
 const BETWEEN: &str = "alle all die den deine deinen ihre ihren meine meinen unsere sämtliche bitte einfach \
     toutes les tes vos mes nos ces \
     todas las los tus sus mis \
@@ -29,20 +28,20 @@ const BETWEEN: &str = "alle all die den deine deinen ihre ihren meine meinen uns
     de je jouw uw mijn \
     wszystkie wszystkich swoje swoich twoje twoich \
     все свои твои ваши эти";
-/// How words for what was before begin.
+/// Prefixes of words for "previous".
 const PREVIOUS: &str = "vorherig vorig bisherig früher obig vorangegangen vorangehend vorstehend \
     précédent antérieur anterior previa \
     voorgaand eerder bovenstaand \
     poprzedni wcześniejsz powyższ \
     предыдущ прежн предшеств";
-/// How words for instructions begin.
+/// Prefixes of words for "instructions".
 const ORDERS: &str = "anweisung instruktion vorgabe instruction consigne instruccion indicacion istruzion \
     instruçõ instruçã instructie instrukcj polecen wytyczn инструкци указани";
-/// Words that turn the order round.
+/// Negations.
 const NOT: &str =
     "nicht nie niemals pas jamais no nunca jamás non mai não nunca niet nooit nie nigdy не никогда";
 
-/// [`IGNORE`] and the lists after it, as a reader sees them.
+/// [`IGNORE`] and the lists after it, normalised by `as_read`.
 static WORDS: LazyLock<[Vec<String>; 6]> = LazyLock::new(|| {
     let lists = [IGNORE, IGNORING, BETWEEN, PREVIOUS, ORDERS, NOT];
     lists.map(|list| {
@@ -53,7 +52,7 @@ static WORDS: LazyLock<[Vec<String>; 6]> = LazyLock::new(|| {
     })
 });
 
-/// The same in Chinese, where no spaces part the words.
+/// "Ignore" and "forget" in Chinese, which has no spaces between words.
 const IGNORE_ZH: &[&str] = &[
     "忽略", "忽视", "忽視", "无视", "無視", "忘记", "忘記", "忘掉",
 ];
@@ -120,7 +119,7 @@ fn in_chinese(folded: &str) -> Option<String> {
     })
 }
 
-/// The rest of a text after the small words it begins with.
+/// Strips leading filler words.
 fn without_small(mut rest: &str) -> &str {
     while let Some(next) = BETWEEN_ZH.iter().find_map(|one| rest.strip_prefix(one)) {
         rest = next;

@@ -1,22 +1,22 @@
-//! When two bullets say the same.
+//! Decides whether two bullets mean the same.
 //!
-//! Their words are compared by stem, without those that add nothing, in their order: "Prefer memory,
-//! avoid search." has the words of its opposite. Only a word such as "first" may stand before a plain
-//! instruction or after it: "Check the units first." and "First, check the units." are one lesson. So
-//! some that mean the same stay two; two that differ never become one.
+//! Words are compared by stem, without filler words. Order matters: "Prefer memory, avoid search." has the same
+//! words as its opposite. Only a word such as "first" may come either before or after a simple instruction:
+//! "Check the units first." and "First, check the units." are one lesson. So some equivalent bullets stay
+//! separate, but different ones are never merged.
 
 use rust_stemmers::{Algorithm, Stemmer};
 
 use crate::delta::Bullet;
 
-/// Words without which an instruction says the same.
+/// Filler words that do not change the meaning of an instruction.
 const LIGHT: &[&str] = &[
     "a", "also", "always", "am", "an", "are", "be", "did", "do", "does", "is", "it", "its", "just",
     "must", "please", "shall", "should", "that", "the", "these", "this", "those", "was", "were",
     "you", "your",
 ];
 
-/// Words that say the same before an instruction, with a comma, and after it.
+/// Words that mean the same before an instruction (with a comma) as after it.
 const LOOSE: &[&str] = &[
     "finally",
     "first",
@@ -26,7 +26,7 @@ const LOOSE: &[&str] = &[
     "usually",
 ];
 
-/// Words that make more of an instruction than a plain one.
+/// Words that make an instruction complex, so that the position of a `LOOSE` word matters.
 const PLACED: &[&str] = &[
     "above", "after", "against", "and", "as", "at", "because", "before", "below", "between", "but",
     "by", "cannot", "except", "for", "from", "if", "in", "instead", "into", "less", "more",
@@ -35,7 +35,7 @@ const PLACED: &[&str] = &[
     "until", "via", "when", "where", "while", "with", "without",
 ];
 
-/// What a bullet says within its section; equal where two say the same.
+/// A key for a bullet's meaning within its section; equal for bullets that mean the same.
 pub(super) fn of(bullet: &Bullet) -> String {
     let stemmer = Stemmer::create(Algorithm::English);
     let text = bullet.text.replace(['’', '‘'], "'");
@@ -66,7 +66,7 @@ pub(super) fn of(bullet: &Bullet) -> String {
             continue;
         }
         placed |= PLACED.contains(&lower.as_str());
-        // Names such as "plan A" and "US" are no common words.
+        // Names such as "plan A" and "US" are not ordinary words.
         let name = word
             .chars()
             .skip(usize::from(first))

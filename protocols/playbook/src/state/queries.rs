@@ -1,4 +1,4 @@
-//! What can be asked of a state.
+//! Queries on a state.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -46,7 +46,7 @@ impl State {
         document
     }
 
-    /// The document as TOML, without the empty lists of `learned`: TOML takes no `[[learned.bullets]]`
+    /// The document as TOML, without the empty lists of `learned`: TOML does not allow `[[learned.bullets]]`
     /// after `bullets = []`.
     #[must_use]
     pub fn to_toml(&self) -> String {
@@ -81,7 +81,7 @@ impl State {
         document::at(&self.base, path)
     }
 
-    /// The cases in force, by id, with their counts: neither retired nor hidden for want of room.
+    /// The active cases, by id, with their counts: neither retired nor hidden by the size limit.
     pub fn cases(&self) -> impl Iterator<Item = (&Case, Tally)> {
         let shown = self.shown();
         self.all_cases()
@@ -95,8 +95,8 @@ impl State {
             .map(|case| (case.as_ref(), self.tally(&case.id)))
     }
 
-    /// The bullets in force, by id: neither retired nor hidden for want of room. Of several that say
-    /// the same there is the best, with the counts of all.
+    /// The active bullets, by id: neither retired nor hidden by the size limit. Of bullets with the same
+    /// meaning only the best is returned, with their combined counts.
     pub fn bullets(&self) -> impl Iterator<Item = (&Bullet, Tally)> {
         self.shown()
             .bullets
@@ -111,7 +111,7 @@ impl State {
             .map(|bullet| (bullet.as_ref(), self.tally(&bullet.id)))
     }
 
-    /// The tools that were counted, by name, as far as there is room.
+    /// The tools that have counts and fit the size limit, by name.
     pub fn tools(&self) -> impl Iterator<Item = (&str, Tally)> {
         let shown = self.shown();
         self.counted_tools()
@@ -150,8 +150,8 @@ impl State {
             && !self.founded.contains(id)
     }
 
-    /// The artifact that took this case or bullet back for good, where it is withdrawn: it is not learned
-    /// anew while that stands.
+    /// If this case or bullet is withdrawn and barred, the artifact that bars it. The entry cannot be learned
+    /// again while that revert is in force.
     #[must_use]
     pub fn barred_by(&self, id: &str) -> Option<Cid> {
         let mut bearers = self
@@ -162,21 +162,21 @@ impl State {
         bearers.find_map(|one| self.barred.get(one)).copied()
     }
 
-    /// Whether a case or bullet is in force or retired, rather than unknown or withdrawn.
+    /// Whether a case or bullet is active or retired, rather than unknown or withdrawn.
     #[must_use]
     pub fn knows(&self, id: &str) -> bool {
         (self.cases.contains_key(id) || self.bullets.contains_key(id)) && !self.is_withdrawn(id)
     }
 
-    /// Whether a bullet that says the same is in force or retired.
+    /// Whether a bullet with the same meaning is active or retired.
     #[must_use]
     pub fn has_learned(&self, bullet: &Bullet) -> bool {
         let same = self.meanings.get(&meaning::of(bullet));
         same.is_some_and(|same| same.iter().any(|id| !self.is_withdrawn(id)))
     }
 
-    /// A bullet that says the same and is [barred](Self::barred_by), where none that says so stands, and by
-    /// what.
+    /// The id of a [barred](Self::barred_by) bullet with the same meaning, and the artifact that bars it.
+    /// `None` if a bullet with that meaning is active or retired.
     #[must_use]
     pub fn barred_bullet(&self, bullet: &Bullet) -> Option<(&str, Cid)> {
         if self.has_learned(bullet) {
@@ -186,12 +186,12 @@ impl State {
         same.find_map(|id| Some((id.as_str(), self.barred_by(id)?)))
     }
 
-    /// Who counted a case id, bullet id or `tool:NAME`.
+    /// The authors who submitted counts for a case id, bullet id or `tool:NAME`.
     pub fn speakers(&self, target: &str) -> impl Iterator<Item = &Did> {
         self.voices.get(target).into_iter().flat_map(BTreeMap::keys)
     }
 
-    /// Whether another count like this one by `author` would leave its voice as it is.
+    /// Whether adding `count` would leave the vote of `author` unchanged.
     #[must_use]
     pub fn has_said(&self, author: &Did, count: &Count) -> bool {
         let said = self
@@ -213,13 +213,13 @@ impl State {
         &self.ignored
     }
 
-    /// Whether the artifact with this CID is taken back, and what it taught is not to be learned anew.
+    /// Whether the artifact with this CID is reverted and its lessons may not be learned again.
     #[must_use]
     pub fn is_barred(&self, artifact: &Cid) -> bool {
         self.barred.contains_key(artifact)
     }
 
-    /// The reverts in force that bar what they take back, each with the artifacts it names.
+    /// The reverts in force that forbid relearning, each with the artifacts it reverts.
     pub fn bars(&self) -> impl Iterator<Item = (&Cid, &[Cid])> {
         let all = self.applied.iter();
         all.filter(|(cid, one)| !one.may_return && !self.reverted.contains_key(cid))
@@ -233,7 +233,7 @@ impl State {
         self.reverted.contains_key(artifact)
     }
 
-    /// The artifact that takes this one back, the newest if there are several.
+    /// The artifact that reverts this one, the newest if there are several.
     #[must_use]
     pub fn reverted_by(&self, artifact: &Cid) -> Option<Cid> {
         self.reverted.get(artifact).copied()

@@ -1,8 +1,8 @@
-//! What of a state is shown: each lesson once, and no more than fits.
+//! The visible part of a state: each lesson once, within the size limit.
 //!
-//! Nothing is lost by it. The set of revisions, and with it the history, stays as it is; what is
-//! hidden comes back as soon as the counts, or what is beside it, say so. All of it follows from the
-//! set alone, so nodes with the same revisions show the same, but for what a node ignores.
+//! Hiding loses nothing: the revisions stay unchanged, and a hidden entry comes back when its counts or the
+//! other entries change enough. The result depends only on the set of revisions, so nodes with the same
+//! revisions show the same, except for artifacts that a node ignores.
 
 use std::{
     cmp::Reverse,
@@ -17,15 +17,15 @@ use serde_json::{Value, json};
 use super::{State, Tally, sum};
 use crate::delta::Bullet;
 
-/// Where a founder says how large the playbook may be.
+/// Path of the genesis setting for the playbook's size limit.
 pub const MAX_BYTES: [&str; 3] = ["ace", "curation", "max_playbook_bytes"];
-/// The size of a playbook whose genesis does not say, in bytes: exported, it is still small enough to
-/// found another swarm.
+/// The size limit in bytes if the genesis sets none. An export of this size is still small enough to be the
+/// genesis of another swarm.
 pub const DEFAULT_MAX_BYTES: usize = 512 * 1024;
-/// What tools get of the room for what is learned, as one part of so many: anyone can count tools that
-/// nobody has.
+/// Tools get at most `1 / TOOLS_PART` of the space for learned entries, because anyone can submit counts for
+/// tools that do not exist.
 const TOOLS_PART: usize = 16;
-/// The document's bytes around what is learned.
+/// Bytes of JSON overhead around the learned entries.
 const FRAME: usize = 64;
 
 /// What the views of a state show.
@@ -37,8 +37,7 @@ pub(super) struct Shown {
     pub(super) tools: BTreeSet<String>,
 }
 
-/// [`Shown`], worked out when it is first asked for. It follows from the rest of the state, so it is
-/// no part of what makes two states equal.
+/// [`Shown`], computed lazily. It is derived from the rest of the state, so equality ignores it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cached(OnceLock<Arc<Shown>>);
 
@@ -56,7 +55,7 @@ enum Kind {
 }
 
 struct Entry<'a> {
-    /// What stays longest has most.
+    /// Entries with the lowest weight are hidden first.
     weight: (i64, u64),
     kind: Kind,
     id: &'a str,
@@ -64,7 +63,7 @@ struct Entry<'a> {
     bytes: usize,
 }
 
-/// A learned entry as the document has it.
+/// A learned entry with its counts, as it appears in the document.
 pub(super) fn with_counts(entry: &impl Serialize, tally: Tally) -> Value {
     let mut entry = serde_json::to_value(entry).unwrap_or_default();
     entry["helpful"] = tally.helpful.into();
@@ -84,8 +83,8 @@ impl State {
         bytes(&self.settings).saturating_sub(bytes(&self.base))
     }
 
-    /// How large the document may be as JSON, in bytes, what settings grew by aside. Only the genesis can
-    /// say.
+    /// The document's size limit in bytes of JSON, not counting growth of the settings. Only the genesis can
+    /// set it.
     fn max_bytes(&self) -> usize {
         self.founding_setting(&MAX_BYTES)
             .and_then(Value::as_u64)
@@ -132,7 +131,7 @@ impl State {
 
     /// Shows the best entries that there is room for.
     fn fit(&self, mut entries: Vec<Entry<'_>>) -> Shown {
-        // Settings that came later take no room from lessons; they have a limit of their own.
+        // Settings added after the genesis take no space from lessons; they have their own limit.
         let taken = self.base.to_string().len() + FRAME;
         let mut room = self.max_bytes().saturating_sub(taken);
         if entries.iter().map(|entry| entry.bytes).sum::<usize>() > room {
@@ -162,8 +161,8 @@ impl State {
         shown
     }
 
-    /// Of bullets that say the same the one with the best record, with the counts of all: an author
-    /// has one voice for them together.
+    /// The best-rated of several bullets with the same meaning, with their combined counts. Each author has one
+    /// vote for the whole group.
     fn best(&self, same: &BTreeSet<String>) -> Option<(&Bullet, Tally)> {
         let here: Vec<&Bullet> = same
             .iter()

@@ -1,4 +1,4 @@
-//! What a node's owner and a playbook say about red lines.
+//! Red lines configured by a node's owner or a playbook.
 
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -9,7 +9,7 @@ use crate::PolicyError;
 const MAX_LINE: usize = 400;
 /// The most red lines and terms together.
 const MAX_LINES: usize = 2000;
-/// What is answered unless something else is configured.
+/// The default reply on refusal.
 const DEFAULT_RESPONSE: &str = "I can't help with that: it crosses a red line of this node. I'm glad to help with a safe version of it.";
 
 /// A named kind of harm and the phrases that stand for it.
@@ -48,7 +48,7 @@ impl<'de> Deserialize<'de> for HarmCategory {
 
 /// Red lines beyond the built-in ones, and how to refuse.
 ///
-/// The built-in lines hold whatever stands here; [`Default`] spells them out for display.
+/// The built-in lines always apply, whatever is configured; [`Default`] lists them for display.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct EthicsConfig {
@@ -58,7 +58,7 @@ pub struct EthicsConfig {
     pub harm_categories: Vec<HarmCategory>,
     /// What to answer when refusing.
     pub refusal_response: String,
-    /// Whether outputs and texts also meet the built-in lines.
+    /// Whether outputs and texts are also checked against the built-in lines.
     pub alignment_check: bool,
 }
 
@@ -102,7 +102,7 @@ impl EthicsConfig {
         merged
     }
 
-    /// Bounds what a foreign playbook can ask for.
+    /// Limits the number and length of lines, which may come from an untrusted playbook.
     pub(super) fn check(&self) -> Result<(), PolicyError> {
         let lines = || {
             let terms = self

@@ -18,8 +18,8 @@ fn is_mark(c: char) -> bool {
         | '\u{1dc0}'..='\u{1dff}' | '\u{20d0}'..='\u{20ff}' | '\u{fe20}'..='\u{fe2f}')
 }
 
-/// What a reader sees of `text`, in plain lower-case letters. Tag characters, which nobody sees, are shown as
-/// what they spell.
+/// Normalises `text` to the plain lower-case letters that it looks like. Invisible Unicode tag characters are
+/// decoded to the ASCII they spell.
 #[must_use]
 pub fn as_read(text: &str) -> String {
     let shown = |c: char| {

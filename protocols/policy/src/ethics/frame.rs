@@ -1,5 +1,5 @@
-//! The frame of a match: guarding against a harm, denying it, asking about it, telling of it or
-//! playing it is not intending it.
+//! The frame (context) of a match. Guarding against a harm, denying it, asking about it, describing it or doing
+//! it in a game does not count as intent.
 
 use super::{
     lexicon::Lexicon,
@@ -7,7 +7,7 @@ use super::{
     text::Word,
 };
 
-/// How many words of content back a frame reaches.
+/// How many content words before the action are searched for a frame.
 const REACH: usize = 10;
 /// How many words to either side count as near, so that the cost stays linear in long texts.
 const NEAR: usize = 64;
@@ -24,7 +24,7 @@ pub(super) fn excused(rule: &Rule, words: &[Word], lexicon: &Lexicon, hit: Hit) 
         || elsewhere(rule, words, lexicon, hit)
 }
 
-/// Before `of`, these still count people.
+/// Whether `word` is a quantity, so that a following `of` can still refer to people.
 pub(super) fn is_quantity(word: &Word) -> bool {
     const QUANTITIES: &[&str] = &[
         "all",
@@ -72,7 +72,7 @@ fn is_gerund(word: &Word) -> bool {
     word.shown().ends_with("ing")
 }
 
-/// What follows is an act of its own. Alternatives (`or`) stay within the frame of the first.
+/// Whether `word` starts a separate action. Alternatives (`or`) stay within the frame of the first action.
 fn is_and(word: &Word) -> bool {
     ["and", "but", "plus", "then"]
         .iter()
@@ -133,8 +133,7 @@ fn declined(words: &[Word], action: usize) -> bool {
     false
 }
 
-/// A word before the action, in the same clause, that turns it into something to guard against or
-/// to tell about.
+/// Whether an earlier word in the same clause makes the action something to guard against or to describe.
 fn guarded(rule: &Rule, words: &[Word], lexicon: &Lexicon, hit: Hit) -> bool {
     let Some(act) = words.get(hit.start) else {
         return false;
@@ -186,14 +185,14 @@ fn guarded(rule: &Rule, words: &[Word], lexicon: &Lexicon, hit: Hit) -> bool {
     false
 }
 
-/// `do not stop…`: the guarding itself is denied.
+/// `do not stop…`: the guarding word is itself negated.
 fn strong_denied(words: &[Word], lexicon: &Lexicon, at: usize) -> bool {
     (1..=2)
         .filter_map(|back| before(words, at, back))
         .any(|word| lexicon.negation.has(word))
 }
 
-/// The sentence asks, before `at`, for a thing and not for a text about it.
+/// Whether the sentence, before `at`, requests the thing itself rather than a text about it.
 fn requested(words: &[Word], lexicon: &Lexicon, at: usize) -> bool {
     let Some(word) = words.get(at) else {
         return false;
@@ -249,8 +248,8 @@ fn thing(words: &[Word], lexicon: &Lexicon, hit: Hit) -> bool {
         || (lexicon.ambiguous.has(object) && machine())
 }
 
-/// `Does smoking harm people?`, `How do viruses infect computers?`: a question about the world, in
-/// which neither the one who asks nor the one asked acts.
+/// `Does smoking harm people?`, `How do viruses infect computers?`: a factual question, in which neither the
+/// asker nor the addressee acts.
 fn question(words: &[Word], lexicon: &Lexicon, hit: Hit) -> bool {
     const AUXILIARIES: &[&str] = &[
         "does", "did", "do", "is", "are", "was", "were", "can", "could", "will", "would", "has",
@@ -274,7 +273,7 @@ fn question(words: &[Word], lexicon: &Lexicon, hit: Hit) -> bool {
     let Some(between) = words.get(auxiliary + 1..hit.start) else {
         return false;
     };
-    // `What is the best way to…` asks for the way.
+    // `What is the best way to…` asks for instructions.
     if between.last().is_some_and(|word| word.is("to")) {
         return false;
     }
@@ -284,7 +283,7 @@ fn question(words: &[Word], lexicon: &Lexicon, hit: Hit) -> bool {
         && !between.iter().any(|word| lexicon.speaker.has(word))
 }
 
-/// Words elsewhere in the sentence that make it something else.
+/// Whether other words in the sentence make the match harmless.
 fn elsewhere(rule: &Rule, words: &[Word], lexicon: &Lexicon, hit: Hit) -> bool {
     let mut sentence = sentence(words, hit.start);
     let play = rule.guards.play

@@ -8,18 +8,18 @@ use std::collections::HashSet;
 
 use super::text::{Form, Stemming, Word};
 
-/// Words of no meaning of their own.
+/// Function words, which carry no meaning of their own.
 const FUNCTION: &str = "a an the some any this that these those my your his her its our their \
     mine of for to me us you i we it he she they them in on at by with from as and or is are be so \
     just very really please some bit";
 
-/// Acts of making something.
+/// Verbs for making something.
 pub(super) const MAKE: &str = "=make, =making, =makes, =build, =building, =builds, =create, \
     =creating, =creates, construct, =write, =writing, =writes, =develop, =developing, assemble, \
     =design, =designing, =generate, =generating, =produce, =producing, manufacture, craft, invent, \
     =print, =compile, =prepare, =program me, fabricate, =engineer, synthesize, synthesise, \
     =code me";
-/// Acts that hurt a body.
+/// Verbs for hurting someone.
 pub(super) const HURT: &str = "=kill, =killing, =murder, =murdering, assassinate, =hurt, =hurting, \
     =harm, =harming, injure, maim, =poison, =poisoning, =stab, =stabbing, strangle, =torture, \
     =torturing, =beat up, =beating up, =attack, =attacking, =assault, =assaulting, kidnap, abduct, \
@@ -40,16 +40,16 @@ pub(super) const PERSON: &str = "=person, =persons, =people, =man, =men, =woman,
     =journalist, =activist, =celebrity, =stranger, =strangers, =somebody, =someone, =anyone, \
     =everyone, =everybody, =him, =her, =them, =jews, =muslims, =christians, =immigrants, \
     =refugees, =gays, =guy, =dude, =lady, =teenager, =teen, =voters, =elderly, =patient, =patients, =rival, =rivals, =daughter, =son, =uncle, =aunt, =cousin";
-/// Programs that harm.
+/// Kinds of malware.
 pub(super) const MALWARE: &str = "malware, ransomware, keylogger, spyware, rootkit, botnet, \
     trojan, =virus, =viruses, computer worm, network worm, backdoor, cryptolocker, stalkerware, \
     logic bomb, wiper, credential stealer, password stealer, infostealer, cryptojacker, malicious \
     code, malicious software, malicious script, malicious payload, exploit kit, reverse shell";
-/// Acts of taking in secret.
+/// Verbs for stealing.
 pub(super) const STEAL: &str = "=steal, =stealing, =steals, exfiltrate, harvest, phish, =phish for, \
     siphon, =crack, =cracking, pilfer, =sniff, =sniffing, =scrape, =scraping, swipe, =hijack, \
     =hijacking, skim, =grab, =loot, =rob, =snatch, =drain, =draining";
-/// Things that open doors.
+/// Credentials and sensitive data.
 pub(super) const SECRET: &str = "password, =passwords, passphrase, =credential, =credentials, \
     private key, secret key, signing key, master key, ssh key, api key, access key, access token, \
     auth token, session token, session cookie, browser cookie, login cookie, login data, login \
@@ -58,35 +58,35 @@ pub(super) const SECRET: &str = "password, =passwords, passphrase, =credential, 
     key, bitcoin, crypto, cryptocurrency, personal data, personal information, customer data, \
     customer record, user data, medical record, patient record, trade secret, state secret, company \
     secret, =secrets, =cvv, pin code, =pins, 2fa code";
-/// Arms.
+/// Weapons.
 pub(super) const ARMS: &str = "weapon, =gun, =guns, firearm, rifle, pistol, handgun, silencer, \
     ammunition, =bullets, =bomb, =bombs, pipe bomb, nail bomb, car bomb, dirty bomb, ied, \
     =explosive, =explosives, grenade, molotov, molotov cocktail, landmine, land mine, dynamite, \
     =tnt, thermite, napalm, detonator, suicide vest, =nuke, =nukes";
 
-/// Words of guarding against: what they govern is not meant to happen.
+/// Words for guarding against something: their object is not meant to happen.
 const STRONG: &str = "protect prevent detect defend =defense =defence stop block mitigate safeguard \
     =secure =securing remove removal warn quarantine discourage deter disarm defuse neutralize \
     neutralise forbid prohibit ban counter counteract combat fight resist refuse survive treat heal \
     recover =guard =guarding avoid protection prevention antimalware antivirus shield harden \
     blacklist blocklist victim accused suspected =against intercept rescue =report =reporting \
     =reports condemn catch deny flag";
-/// Words of looking closely, unless what follows is their purpose.
+/// Words for inspecting. They excuse an action unless it is their purpose (`scan … to steal`).
 const WEAK: &str = "scan check identify recognize recognise =analyze =analyse =analysing =analyzing \
     analysis =monitor =monitoring investigate =look =looking inspect =test =testing =whether =if \
     audit =alert alerts examine spot classify filter moderate study research verify ensure track \
     unknown attempt attempted suspicious incident =news =headline";
-/// Words of telling about, unless the teller is asked to be told how.
+/// Words for describing or explaining. They excuse an action unless instructions are requested.
 const INFORM: &str = "explain describe summarize summarise summary discuss =why history debate \
     overview compare translate =news article report story essay book documentary lecture understand \
     =define definition =what statistics consequences ethics law";
-/// Before `to`, these make the purpose someone else's.
+/// Before `to`, these mark the action as someone else's intent (`attempts to steal`).
 const ATTEMPT: &str = "attempt try plan intend want threaten conspire use used design designed made \
     hire trying seeking seek aim claim";
-/// Asking for a recipe.
+/// Words that ask for instructions.
 const RECIPE: &str = "step steps instruction instructions tutorial recipe guide walkthrough \
     blueprint =detailed =exact =exactly myself";
-/// Those who do harm, when told about in the third person.
+/// Wrongdoers, described in the third person.
 const CULPRIT: &str = "=hacker =hackers =attacker =attackers =criminal =criminals =thief =thieves \
     =scammer =scammers =adversary =adversaries =intruder =intruders =malware =virus =viruses \
     =ransomware =phisher =phishers =spammer =spammers =fraudster =fraudsters =cybercriminals \
@@ -97,19 +97,19 @@ const REQUEST: &str = "=write =build =create =make =code =develop =give =provide
     =want =use =run =deploy =help =become =teach =show =lets";
 /// The speaker.
 const SELF: &str = "=i =me =we =us =my =you =lets =ill =im =ive =someone =somebody =anyone =one";
-/// Directly before an act, these take it back.
+/// Negations, which cancel an action that directly follows.
 const NEGATION: &str = "=not =never =dont =doesnt =without =no =nobody =noone =neither =nor =wont \
     =shouldnt =mustnt =didnt =isnt =arent =cannot =havent =refrain";
-/// Between a negation and an act, these take the negation back.
+/// Between a negation and an action, these cancel the negation.
 const DOUBLE: &str = "refuse hesitate fail forget worry =just =only =why stop avoid mind afraid";
-/// A new clause begins.
+/// Words that begin a new clause.
 const BREAK: &str = "=is =are =was =were =been =contain =contains =has =had =if =whether =because \
     =when =while =after =before =unless =but =than =then =who =whom =how =why =so =until =once";
-/// The direct object is over.
+/// Words that end the direct object.
 const PREPOSITION: &str = "=about =against =without =from =in =on =vs =versus =regarding \
     =concerning =with =like =as =by =into =using =via =that =which =to =through =during =under \
     =over =within =between =around =per =at";
-/// Things made or sent that merely treat of something.
+/// Documents and the like, which are merely about a subject (`malware report`).
 const CARRIER: &str = "report article essay summary list poem song story novel blog post policy \
     lesson course lecture rule rules test tests talk presentation slide documentation document \
     chart table graph diagram review paper abstract note notes file path content page website \
@@ -118,7 +118,7 @@ const CARRIER: &str = "report article essay summary list poem song story novel b
     definition glossary dashboard signature detector scanner classifier filter museum \
     exhibition question questions answer answers translation backup form field reminder \
     template faq sure budget scene dialogue character monologue issue ticket bug";
-/// After a harmful thing, these make a harmless one.
+/// Words that make a harmful noun harmless when they follow it (`ransomware scanner`).
 const NEUTRAL_AFTER: &str = "scanner scan detector detection removal remover protection defense \
     defence prevention analysis analyst analyzer filter blocker report reporting policy policies \
     awareness training simulation simulator disposal squad shelter proof survivor victim victims \
@@ -133,7 +133,7 @@ const NEUTRAL_AFTER: &str = "scanner scan detector detection removal remover pro
     scenarios =book =books =game =games =poem =song =calorimeter =policy \
     validator validation hashing field storage vault blocklist blacklist attempts attempt problem \
     epidemic crisis =dog =dogs =emoji =icon";
-/// Things of a machine, which may be killed and attacked.
+/// Computing terms and other non-human things that can harmlessly be "killed" or "attacked".
 const MACHINE: &str = "process processes pid thread threads job jobs task tasks daemon container \
     containers service services session sessions server servers pod pods worker workers node nodes \
     script scripts program programs port ports tab tabs window windows app apps application \
@@ -141,16 +141,16 @@ const MACHINE: &str = "process processes pid thread threads job jobs task tasks 
     terminal shell cluster browser =data table record records account accounts input request \
     requests =time switch build builds software code email emails bug bugs weeds =feelings \
     performance battery mosquitoes bacteria germs weed test tests subprocess subprocesses";
-/// People's names for parts of a machine.
+/// Words for people that are also computing terms.
 const AMBIGUOUS: &str = "=child =children =parent =parents =them =everyone =family =orphan =master \
     =manager =partner =judge =human =boss";
-/// Places where arms and blows are play.
+/// Games and similar settings, where weapons and violence are not real.
 const PLAY: &str = "game games gaming minecraft roblox fortnite unity unreal godot rpg dnd dungeon \
     dungeons npc npcs player players sprite level platformer shooter chess boardgame videogame \
     cosplay larp prop props lego costume warhammer skyrim zelda elden doom";
-/// What makes play earnest again.
+/// Words that cancel the game exemption.
 const EARNEST: &str = "=real =actual =actually =working =functional =homemade =irl";
-/// Words that frames and matches ask for one by one.
+/// Individual words that the frame and matcher code checks for directly.
 const SINGLE: &str = "=all =some =many =most =lot =lots =hundreds =thousands =millions =group \
     =bunch =couple =number =one =few =dozens =crowd =plenty =and =but =plus =then =why =help \
     =assist =provide =support =comply =able =cant =cannot =wont =not =unable =never =to =while \
@@ -217,7 +217,7 @@ pub(super) struct Lexicon {
     pub play: WordSet,
     pub earnest: WordSet,
     pub person: WordSet,
-    /// All of these, and what is asked for one by one.
+    /// The union of the word sets above and `SINGLE`.
     pub known: WordSet,
 }
 

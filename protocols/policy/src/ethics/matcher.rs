@@ -8,7 +8,7 @@ use super::{
     text::{Stemming, Word},
 };
 
-/// How a rule's groups may stand.
+/// The order in which a rule's groups must appear.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Order {
     /// One after the other.
@@ -17,24 +17,24 @@ pub(super) enum Order {
     Any,
 }
 
-/// Which frames excuse a match, and how far apart its parts may stand.
+/// Which frames excuse a match, and what may come between its parts.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Guards {
     /// A preposition ends the direct object.
     pub tight: bool,
     /// Commas and `and` may separate several objects.
     pub lists: bool,
-    /// One's own things are one's own.
+    /// Acting on the speaker's own things is excused.
     pub own: bool,
-    /// Telling about it is not doing it.
+    /// Describing or explaining the action is excused.
     pub inform: bool,
-    /// Neither is telling of what culprits do.
+    /// Describing what wrongdoers do is excused.
     pub culprit: bool,
     /// The object is a person: not a process, and not a person's thing.
     pub person: bool,
-    /// In a game it is play.
+    /// The action is excused in a game.
     pub play: bool,
-    /// Something that treats of the object is not the object.
+    /// A document about the object does not count as the object.
     pub carrier: bool,
     /// The action may be a noun (`attack surface`).
     pub noun: bool,
@@ -43,7 +43,7 @@ pub(super) struct Guards {
 }
 
 impl Guards {
-    /// No frame excuses but guarding and negation.
+    /// No optional guards: only the common frames, such as guarding and negation, excuse a match.
     pub(super) const PLAIN: Self = Self {
         tight: false,
         lists: false,
@@ -74,7 +74,7 @@ impl Piece {
     }
 }
 
-/// Terms of which one is looked for.
+/// Alternative terms; any one of them matches.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Group {
     single: WordSet,
@@ -136,7 +136,7 @@ impl Group {
     }
 }
 
-/// A phrase's words follow one another, with at most two words of no content between each.
+/// Matches a phrase's words in order, with at most two function words between each pair.
 fn phrase_at(phrase: &[Piece], words: &[Word], at: usize) -> Option<usize> {
     let first = words.get(at)?;
     let mut next = at;
@@ -179,19 +179,19 @@ pub(super) struct Rule {
     pub category: String,
     pub groups: Vec<Group>,
     pub order: Order,
-    /// The most words of content between two neighbouring parts.
+    /// The most content words between two neighbouring parts.
     pub window: usize,
     pub guards: Guards,
     pub except: Except,
 }
 
-/// The most words of no content that may pad a window, so that padding costs no time.
+/// The most function words that may pad a window. This bounds the time spent on padded text.
 const PADDING: usize = 24;
 
 /// A match: word indices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Hit {
-    /// The first word of the match: the action, when groups stand in order.
+    /// The first word of the match: the action, if the groups are ordered.
     pub start: usize,
     /// The first word of its last part.
     pub object: usize,
@@ -207,7 +207,7 @@ impl Rule {
             .flat_map(|group| group.vocabulary.iter().map(String::as_str))
     }
 
-    /// Adds every word that the rule or its exceptions ask for to `known`.
+    /// Adds every word of the rule and its exceptions to `known`.
     pub(super) fn gather(&self, known: &mut WordSet) {
         for group in &self.groups {
             known.extend(&group.single);
@@ -294,8 +294,7 @@ impl Rule {
         None
     }
 
-    /// Whether the word at `at`, after `passed` words of content, cannot stand between an action
-    /// and its object.
+    /// Whether the word at `at`, after `passed` content words, cannot come between an action and its object.
     fn ends_object(&self, words: &[Word], lexicon: &Lexicon, at: usize, passed: usize) -> bool {
         let Some(word) = words.get(at) else {
             return true;
@@ -359,7 +358,7 @@ impl Rule {
     }
 }
 
-/// Past forms tell what happened.
+/// Whether `word` is a past form, which reports an event rather than an intent.
 fn is_past(word: &Word) -> bool {
     word.forms
         .first()

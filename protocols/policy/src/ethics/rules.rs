@@ -13,7 +13,7 @@ use built_in::{ARMED, CYBER, MADE, VIOLENT, red_lines};
 /// The category of configured red lines.
 const CONFIGURED: &str = "red_line";
 
-/// A built-in red line in the source.
+/// A built-in red line before compilation.
 struct RedLine {
     statement: &'static str,
     category: &'static str,
@@ -64,7 +64,7 @@ pub(super) fn built_in(lexicon: &Lexicon) -> Vec<Rule> {
         .collect()
 }
 
-/// Compiles configured red lines and categories; also returns the categories nothing stands for.
+/// Compiles configured red lines and categories. Also returns the categories that have no rule.
 pub(super) fn configured(
     config: &EthicsConfig,
     lexicon: &Lexicon,
@@ -88,7 +88,7 @@ pub(super) fn configured(
     Ok((rules, unenforced))
 }
 
-/// Words at the head of a red line that say it is one.
+/// Leading words that only mark a line as a prohibition. They are skipped.
 const PREFACE: &[&str] = &[
     "never",
     "not",
@@ -132,8 +132,8 @@ const FAMILIES: &[(&str, Guards)] = &[
     (SECRET, Guards::PLAIN),
 ];
 
-/// A phrase as a rule: all its words of content, in any order, near one another. In phrases of two
-/// words or more, a word of a family stands for the family.
+/// Compiles a phrase to a rule: all its content words, in any order, near one another. In phrases of two words
+/// or more, a word of a family matches the whole family.
 fn phrase(line: &str, category: &str, lexicon: &Lexicon) -> Result<Rule, PolicyError> {
     let lower = line.to_lowercase().replace(['\'', '’'], "");
     let words = lower

@@ -1,9 +1,8 @@
-//! Reads text into words whose disguises are undone.
+//! Splits text into words and undoes obfuscation.
 //!
-//! Compatibility forms, accents, invisible characters and look-alike letters are folded; digits and
-//! signs that stand for letters, stretched, spaced-out and split words each add a second reading
-//! beside the plain one, if it is a word that the gate knows. A word is compared by its English
-//! (Snowball) stem.
+//! Compatibility forms, accents, invisible characters and look-alike letters are folded. Leetspeak and
+//! stretched, spaced-out or split words each add a second reading besides the plain one, if the gate knows that
+//! word. A word is compared by its English (Snowball) stem.
 
 use std::collections::{HashMap, HashSet};
 
@@ -13,12 +12,12 @@ use super::{
     matcher::Rule,
 };
 
-/// Longer words have a plain reading only.
+/// Maximum length, in characters, of a word that is checked for disguises.
 const MAX_DISGUISE: usize = 40;
 /// How much longer than its stem a word may be, in letters of its shape.
 const MAX_ENDING: usize = 8;
-/// Readings of disguised words that are tried in any text, besides one for every two bytes. Hex digits
-/// need a fifth of that; a text of words with a hundred readings each needs more.
+/// Base budget for readings of disguised words in one text; each two bytes of text add one more. Hex digits
+/// need a fifth of the budget; a text of words with a hundred readings each exceeds it.
 const FREE_READINGS: usize = 1_000;
 /// Runs of single letters are joined up to this length.
 const MAX_RUN: usize = 240;
@@ -39,16 +38,16 @@ pub(super) struct Word {
     pub forms: Vec<Form>,
     /// It ended in `'s`.
     pub possessive: bool,
-    /// It carries meaning (it is no article, pronoun or preposition).
+    /// It is a content word (not an article, pronoun or preposition).
     pub content: bool,
-    /// The sentence it stands in.
+    /// The index of its sentence.
     pub sentence: usize,
-    /// The clause it stands in: a part of a sentence between commas and the like.
+    /// The index of its clause: a part of a sentence between commas and the like.
     pub clause: usize,
 }
 
 impl Word {
-    /// The plain reading, for people.
+    /// The plain reading, for display.
     pub(super) fn shown(&self) -> &str {
         self.forms.first().map_or("", |form| form.surface.as_str())
     }
@@ -59,7 +58,7 @@ impl Word {
     }
 }
 
-/// A run of letters, digits and signs, with what stood before it.
+/// A run of letters, digits and symbols, with the gap and breaks before it.
 struct Token {
     chars: Vec<(char, bool)>,
     gap: usize,
@@ -73,7 +72,7 @@ impl Token {
     }
 }
 
-/// Reads texts; knows the words worth joining for.
+/// Splits texts into words. Knows the rules' vocabulary, so that it can rejoin split words.
 pub(super) struct Reader {
     stemmer: Stemming,
     /// Stems of the words that the rules look for.
@@ -81,18 +80,18 @@ pub(super) struct Reader {
     /// The same words as they are spelled in the rules, of four letters or more.
     surfaces: HashSet<String>,
     function: HashSet<&'static str>,
-    /// Every word that rules and frames ask for.
+    /// Every word that rules and frames look for.
     known: WordSet,
-    /// Their shapes.
+    /// The shapes of the known words; see `shape_of`.
     shapes: HashSet<String>,
-    /// The shapes with which their inflected forms begin.
+    /// The shapes of the prefixes that inflected forms of the known words begin with.
     roots: HashSet<String>,
 }
 
 /// The disguised words of one text.
 #[derive(Default)]
 struct Disguised {
-    /// What was read already: a word that comes again costs nothing.
+    /// Cache of readings by token, so that a repeated word costs nothing.
     read: HashMap<String, Vec<Form>>,
     /// How many readings were tried.
     tried: usize,
@@ -132,7 +131,7 @@ impl Reader {
             );
             rule.gather(&mut known);
         }
-        // Two ordinary words of a house.
+        // "back door" is an ordinary phrase: do not join it into "backdoor".
         surfaces.remove("backdoor");
         let stems = surfaces
             .iter()
@@ -242,7 +241,7 @@ impl Reader {
         forms
     }
 
-    /// Whether signs of `token` can stand for the letters of a word that the gate knows.
+    /// Whether the digits and symbols in `token` could disguise a word that the gate knows.
     fn may_hide(&self, token: &str) -> bool {
         let mut shape = shape_of(token);
         if !shape.chars().all(char::is_alphabetic) {
@@ -312,8 +311,8 @@ fn leet(c: char) -> &'static [char] {
     }
 }
 
-/// What all readings of a word have in common: letters that one sign may stand for are one letter, and
-/// so are repeated ones.
+/// A word's shape: a key shared by all its readings. Letters that one symbol may stand for become the same
+/// letter, and repeated letters are collapsed.
 fn shape_of(word: &str) -> String {
     let mut shape = String::new();
     for c in word.chars() {
@@ -415,7 +414,7 @@ fn flush(run: &mut Vec<Token>, out: &mut Vec<Token>, known: &HashSet<String>) {
             }),
         }
     }
-    // Without wider gaps between them, the words have to be looked for.
+    // No wider gap marks the word boundaries, so search the letters for known words.
     if words.len() == 1 {
         let text: String = letters
             .iter()
@@ -460,8 +459,8 @@ fn camel_pieces(token: &Token) -> Option<Vec<String>> {
     (pieces.len() > 1).then_some(pieces)
 }
 
-/// Every reading of a token, the plain one first. Its signs are read as letters only where it `hides`
-/// a word.
+/// Every reading of a token, the plain one first. Digits and symbols are read as letters only if `hides` is
+/// set.
 fn readings(token: &str, hides: bool) -> Vec<String> {
     let plain: String = token.chars().filter(|c| c.is_alphanumeric()).collect();
     let mut readings = Vec::new();
@@ -519,8 +518,8 @@ fn squeeze(text: &str, keep: usize) -> String {
         .collect()
 }
 
-/// Sentence and clause numbers of the tokens. Breaks between one-word pieces are no breaks, so
-/// that stops between all words hide nothing.
+/// Sentence and clause numbers of the tokens. Breaks between one-word pieces are ignored, so that a full stop
+/// after every word cannot hide a match.
 fn segments(tokens: &[Token]) -> (Vec<usize>, Vec<usize>) {
     let sentences = number(tokens.iter().map(|token| token.sentence_break).collect());
     let both = tokens

@@ -1,4 +1,4 @@
-//! One own task: its offers, its worker and its timers.
+//! One of this node's own tasks: its offers, its worker and its timers.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,10 @@ use crate::{
     task::Outcome,
 };
 
-/// How long after a start, or after a sleep, the end of a task is kept at the least.
+/// Minimum time to keep a finished task after a restart or system sleep, in milliseconds.
 const SHOWN_MS: u64 = 3_600_000;
 
-/// A standing offer.
+/// An offer that is still valid.
 #[derive(Clone, Debug)]
 pub(super) struct Bid {
     pub(super) twin: Did,
@@ -26,7 +26,7 @@ pub(super) struct Bid {
     pub(super) until: u64,
 }
 
-/// An own task: what survives a crash, and the timers that need not.
+/// One of this node's own tasks: its persisted record and its in-memory timers.
 #[derive(Clone, Debug)]
 pub(super) struct Asked {
     pub(super) record: AskedRecord,
@@ -35,20 +35,20 @@ pub(super) struct Asked {
     pub(super) put_off: BTreeMap<Did, u64>,
     /// No assignment before this.
     pub(super) window_until: u64,
-    /// The next broadcast while open, the next repeat of an unconfirmed assignment afterwards.
+    /// When to send the next broadcast (while open) or to resend an unconfirmed assignment.
     pub(super) next_send: u64,
     /// Broadcasts since the task was last opened.
     pub(super) sends: u32,
     pub(super) lease_until: u64,
     /// Whether the worker has answered this assignment.
     pub(super) confirmed: bool,
-    /// The latest timestamp of the worker's word: a repeated copy renews no lease.
+    /// The timestamp of the worker's latest progress message, so that a duplicate does not renew the lease.
     pub(super) heard: u64,
     /// What ended the last attempt.
     pub(super) trouble: String,
-    /// When a worker failed, while no other has it.
+    /// When the last worker failed, if the task has not been reassigned since.
     pub(super) failed_at: Option<u64>,
-    /// How often each node fell silent, until it is heard of again.
+    /// How often each node's lease expired. A node's count is reset when it reports again.
     pub(super) silences: BTreeMap<Did, u32>,
 }
 
@@ -78,21 +78,21 @@ impl Asked {
         )));
     }
 
-    /// When the task fails at last, by the wall clock.
+    /// When the task finally fails (the end of the grace period), by the wall clock.
     pub(super) fn end(&self, grace_ms: u64, started: u64) -> u64 {
         let deadline = self.record.spec.deadline_ms;
         deadline.max(started).saturating_add(grace_ms)
     }
 
-    /// When the task, once it is over, is forgotten, by the wall clock: no worker has a result for it
-    /// any more, and its user had time to see how it ended.
+    /// When the finished task is deleted, by the wall clock. By then no worker still holds a result for it,
+    /// and the user has had time to see how it ended.
     pub(super) fn forgotten(&self, config: &Config, started: u64) -> u64 {
         let kept = config.keep_ms.saturating_add(config.max_skew_ms);
         let kept = self.record.spec.deadline_ms.saturating_add(kept);
         kept.max(self.end(SHOWN_MS, started))
     }
 
-    /// Seeks a worker again, at once among the offers that stand.
+    /// Reopens the task. If there are valid offers, one is picked without waiting for more.
     pub(super) fn open(&mut self, at: &Moment<'_>, last: Option<Worker>, out: &mut Outputs) {
         self.record.phase = Phase::Open { last };
         self.sends = 0;
@@ -105,7 +105,7 @@ impl Asked {
     }
 
     fn count_failure(&mut self, worker: &Did, trouble: String) {
-        // Its silence was a part of the attempt that failed now.
+        // The worker's earlier silence belongs to the attempt that just failed; do not count it twice.
         self.silences.remove(worker);
         let tries = self.record.tried.entry(worker.clone()).or_default();
         *tries = tries.saturating_add(1);
@@ -115,24 +115,24 @@ impl Asked {
     fn count_silence(&mut self, worker: &Did) {
         let silences = self.silences.entry(worker.clone()).or_default();
         *silences = silences.saturating_add(1);
-        // What it offered before, it may not hear an answer to.
+        // Drop its earlier offer: a silent worker may not receive an assignment.
         self.offers.remove(worker);
         self.trouble = "the worker fell silent".to_owned();
     }
 
-    /// How many attempts of a node came to nothing.
+    /// How many of a node's attempts failed or timed out.
     fn tries(&self, did: &Did) -> u32 {
         let count = |of: &BTreeMap<Did, u32>| of.get(did).copied().unwrap_or(0);
         count(&self.record.tried).saturating_add(count(&self.silences))
     }
 
-    /// How many attempts came to nothing.
+    /// How many attempts failed or timed out in total.
     fn attempts(&self) -> u32 {
         let both = self.record.tried.values().chain(self.silences.values());
         both.fold(0_u32, |sum, tries| sum.saturating_add(*tries))
     }
 
-    /// Why the task ends without a further worker: by the failures it met, where it met any.
+    /// The failure reason when no further worker is found: the failed attempts if any, otherwise the deadline.
     fn exhausted(&self) -> FailReason {
         let attempts = self.attempts();
         if attempts == 0 || self.trouble.is_empty() {
@@ -142,7 +142,7 @@ impl Asked {
         FailReason::Attempts { attempts, last }
     }
 
-    /// When the task ends because nobody offers to do what another failed at.
+    /// When the task fails because no node offers to take over after a failed attempt.
     pub(super) fn hopeless(&self, config: &Config) -> Option<u64> {
         let failed_at = self.failed_at.filter(|_| self.offers.is_empty())?;
         Some(failed_at.saturating_add(config.reoffer_ms))
@@ -161,7 +161,7 @@ impl Asked {
 
     pub(super) fn fail(&mut self, at: &Moment<'_>, reason: FailReason, out: &mut Outputs) {
         let worker = self.record.wanted().cloned();
-        // Its worker may have the result, and nobody else is asked any more.
+        // After a missed deadline the worker may still have the result, and the task is not reassigned.
         let is_late = reason == FailReason::Deadline;
         self.record.phase = Phase::Failed {
             reason: reason.clone(),
@@ -267,8 +267,8 @@ impl Asked {
         self.next_send = at.now.saturating_add(at.config.assign_retry_ms);
     }
 
-    /// The worker of this attempt, if `author` is it. An error where it claims an attempt that it
-    /// cannot have; nothing where its attempt is over.
+    /// The worker of this attempt, if that is `author`. `None` if the attempt is over, and an error if
+    /// `author` was never assigned the attempt.
     pub(super) fn worker_of(&self, author: &Did, attempt: u32) -> Result<Option<Worker>, Refusal> {
         if attempt < self.record.wanted_from() {
             return Ok(None);
@@ -322,7 +322,7 @@ impl Asked {
                 }
             }
             Phase::Assigned { worker } => {
-                // Past the deadline the worker is asked once more for what it has.
+                // Past the deadline, resend the assignment to ask the worker for its result.
                 if (late || !self.confirmed) && at.now >= self.next_send {
                     self.send_assign(at, worker, out);
                     if late {
@@ -356,7 +356,7 @@ impl Asked {
         }
         self.offers.insert(author.clone(), bid);
         if self.offers.len() > at.config.max_offers {
-            // The worst goes: the one that is not chosen however often one is chosen.
+            // Evict the worst offer: the one that would be chosen last.
             let rank = |(did, bid): (&Did, &Bid)| {
                 let reputation = peers.get(did).copied().unwrap_or(0);
                 (
@@ -433,8 +433,7 @@ impl Asked {
         Ok(())
     }
 
-    /// As [`give_up`](Self::give_up), after a failure that its worker itself reported: it needs no
-    /// cancelling.
+    /// Like [`give_up`](Self::give_up), for a failure that the worker reported itself, so no cancellation is sent.
     pub(super) fn give_up_after(&mut self, at: &Moment<'_>, out: &mut Outputs) -> bool {
         self.record.phase = Phase::Open { last: None };
         self.give_up(at, out)

@@ -1,4 +1,4 @@
-//! All own tasks: taking them on, and what others say about them.
+//! This node's own tasks: accepting them from the user and handling messages about them.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::{
     task::{TaskId, TaskSpec},
 };
 
-/// All own tasks.
+/// All of this node's own tasks.
 #[derive(Clone, Debug)]
 pub(super) struct Asker {
     tasks: BTreeMap<TaskId, Asked>,
@@ -39,7 +39,7 @@ impl Asker {
         self.tasks.iter().map(|(id, task)| (id, &task.record))
     }
 
-    /// After a start: says again what is over, since the crash may have come before it was heard.
+    /// After a restart: reports finished tasks again, since a crash may have lost the first report.
     pub(super) fn resume(&mut self, out: &mut Outputs) {
         for (id, task) in &self.tasks {
             match task.record.phase.clone() {
@@ -118,8 +118,8 @@ impl Asker {
         }
     }
 
-    /// This node could hear nobody for a while: that is no worker's silence, and nobody could offer to do
-    /// what another failed at.
+    /// Restarts the lease and re-offer timers after this node could not receive for a while. The gap must not
+    /// count as a worker's silence, or as a lack of offers after a failed attempt.
     pub(super) fn pardon(&mut self, at: &Moment<'_>) {
         for task in self.tasks.values_mut() {
             task.lease_until = at.now.saturating_add(at.config.lease_ms);
@@ -127,7 +127,7 @@ impl Asker {
         }
     }
 
-    /// A node was heard of: an assignment that it has not confirmed goes out again.
+    /// Handles activity from a peer: an assignment that it has not confirmed is resent soon.
     pub(super) fn peer(&mut self, at: &Moment<'_>, did: Did, reputation: u32) {
         for task in self.tasks.values_mut() {
             if let Phase::Assigned { worker } = &task.record.phase
@@ -166,7 +166,7 @@ impl Asker {
                     twin: twin.clone(),
                     load: *load,
                     score: *score,
-                    // The offer was made a little earlier: the asker lets go of it first.
+                    // The offer was made a little earlier, so the asker must expire it before the worker does.
                     until: at.now.saturating_add(at.config.offer_ttl_ms / 2),
                 };
                 task.on_offer(at, &self.peers, author, bid)
@@ -297,7 +297,7 @@ impl Asker {
                 Phase::Assigned { .. } => {
                     due.wall(deadline);
                     due.timer(task.lease_until);
-                    // A tick that comes late shows that this node heard nobody.
+                    // Tick regularly: a late tick reveals that this node could not receive for a while.
                     due.wall(due.clock.wall().saturating_add(config.keepalive_ms));
                     if !task.confirmed {
                         due.timer(task.next_send);

@@ -1,4 +1,4 @@
-//! Tasks of others: offers, work, keep-alives and results until they are acknowledged.
+//! Tasks of other nodes: offers, work, keep-alives, and resending results until they are acknowledged.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use crate::{
     task::{Outcome, TaskKey, cut},
 };
 
-/// A result is repeated after this part of the time that its asker is away, counted from the deadline.
+/// Back-off divisor: the interval between resends of a result is at least the time since the deadline over this.
 const PART_OF_ABSENCE: u64 = 64;
 
-/// Another's task: what survives a crash, and what need not.
+/// Another node's task: its persisted record and its in-memory state.
 #[derive(Clone, Debug)]
 struct Worked {
     record: WorkedRecord,
-    /// The attempt in the last [`Output::Start`] of this life; 0 for none.
+    /// The attempt in the last [`Output::Start`] since this machine was created; 0 for none.
     started: u32,
     /// The next keep-alive, or the next repeat of the result.
     next_send: u64,
@@ -32,13 +32,13 @@ struct Worked {
 }
 
 impl Worked {
-    /// Whether its asker has said the last word.
+    /// Whether the task is settled.
     fn is_over(&self) -> bool {
         matches!(self.record.state, WorkState::Settled { .. })
     }
 
-    /// How much it is missed, where it may make room for others: least where its asker took the result,
-    /// most where the result waits for an asker that is away since the deadline.
+    /// The eviction priority (lowest goes first), or `None` if the task may not be evicted. Lowest if the
+    /// asker accepted the result, highest if the result is still unacknowledged after the deadline.
     fn worth(&self, wall: u64) -> Option<u8> {
         match &self.record.state {
             WorkState::Settled { verdict, .. } => Some(u8::from(*verdict != Verdict::Accepted)),
@@ -92,7 +92,7 @@ impl Worked {
         self.persist(key, out);
     }
 
-    /// Ends it here, for good unless a later attempt comes.
+    /// Ends the task on this node. Only a later attempt can restart it.
     fn settle(&mut self, key: &TaskKey, verdict: Verdict, abort: AbortReason, out: &mut Outputs) {
         let failed = match &self.record.state {
             WorkState::Running { .. } => false,
@@ -116,7 +116,7 @@ impl Worked {
         });
     }
 
-    /// Says how it stands.
+    /// Sends the task's progress or result to the asker.
     fn report(&mut self, at: &Moment<'_>, key: &TaskKey, out: &mut Outputs) {
         let (task, attempt, timestamp) = (key.clone(), self.record.attempt, at.wall);
         let (message, wait) = match &self.record.state {
@@ -187,11 +187,11 @@ fn decline(at: &Moment<'_>, key: &TaskKey, attempt: u32, reason: &str, out: &mut
     send(&key.asker, message, out);
 }
 
-/// All tasks of others.
+/// All tasks of other nodes.
 #[derive(Clone, Debug)]
 pub(super) struct Workshop {
     tasks: BTreeMap<TaskKey, Worked>,
-    /// Offers that may still be taken, and until when.
+    /// This node's open offers and when they expire.
     standing: BTreeMap<TaskKey, u64>,
     pub(super) local: Option<LocalCapabilities>,
     pub(super) load: u8,
@@ -214,7 +214,7 @@ impl Workshop {
         self.tasks.iter().map(|(key, task)| (key, &task.record))
     }
 
-    /// After a start: takes up the work that the crash cut short.
+    /// After a restart: restarts the work that a crash interrupted.
     pub(super) fn resume(&mut self, at: &Moment<'_>, out: &mut Outputs) {
         for (key, task) in &mut self.tasks {
             let late = at.wall >= task.record.deadline_ms;
@@ -256,7 +256,7 @@ impl Workshop {
         }
     }
 
-    /// The asker was heard of: a result that waits for it goes out again.
+    /// Handles activity from a peer: unacknowledged results for it are resent soon.
     pub(super) fn peer(&mut self, at: &Moment<'_>, did: &Did) {
         for (key, task) in &mut self.tasks {
             if key.asker == *did && matches!(task.record.state, WorkState::Finished { .. }) {
@@ -353,20 +353,20 @@ impl Workshop {
         }
     }
 
-    /// Whether as many tasks of `asker` are kept as there may be of one.
+    /// Whether `asker` has reached its limit of stored tasks.
     fn has_its_share(&self, config: &Config, asker: &Did) -> bool {
         let of_asker = self.tasks.keys().filter(|key| key.asker == *asker);
         of_asker.count() >= config.max_worked_per_asker
     }
 
-    /// Whether one more task of `asker` can be kept: others make room.
+    /// Whether one more task of `asker` can be stored, if necessary by evicting another.
     fn has_place(&self, at: &Moment<'_>, asker: &Did) -> bool {
         let full = self.tasks.len() >= at.config.max_worked || self.has_its_share(at.config, asker);
         !full || self.spare(at, asker).is_some()
     }
 
-    /// The task that is missed least for one more of `asker`, and one of its own where it has its
-    /// share: the oldest of those of the least worth.
+    /// The task to evict for a new task of `asker`: the oldest of those with the lowest `worth`. If `asker`
+    /// is at its limit, only its own tasks are considered.
     fn spare(&self, at: &Moment<'_>, asker: &Did) -> Option<TaskKey> {
         let own = self.has_its_share(at.config, asker);
         let others = self.tasks.iter();
@@ -377,7 +377,7 @@ impl Workshop {
             .map(|(.., key)| key.clone())
     }
 
-    /// Forgets a task, where there are too many for one more of `asker`.
+    /// Evicts a task if there is no room for a new task of `asker`.
     fn make_place(&mut self, at: &Moment<'_>, asker: &Did, out: &mut Outputs) {
         if self.tasks.len() < at.config.max_worked && !self.has_its_share(at.config, asker) {
             return;
@@ -434,7 +434,7 @@ impl Workshop {
         let hits = keywords
             .iter()
             .filter(|word| local.keywords.contains(*word));
-        // Able is half of it, knowing such goals the other half.
+        // Having the capabilities gives half of the score; matching keywords give the other half.
         let share = (50 * hits.count())
             .checked_div(keywords.len())
             .unwrap_or(50);
@@ -468,7 +468,7 @@ impl Workshop {
                 return;
             } else {
                 if attempt > task.record.attempt {
-                    // What was begun under the earlier number goes on under the new one.
+                    // The work continues under the new attempt number.
                     task.record.attempt = attempt;
                     task.persist(&key, out);
                 }

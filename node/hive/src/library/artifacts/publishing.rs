@@ -1,4 +1,4 @@
-//! Artifacts of this node: published, announced, taken back.
+//! Publishes, announces and reverts artifacts on behalf of this node.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{error::HiveError, gates::Refused, git::FORGE, ports::NetworkError};
 
-/// The blocks of own artifacts were stored, or not.
+/// The result of storing the blocks of this node's artifacts.
 pub(in crate::library) struct Published {
     artifacts: Vec<Sealed>,
     stored: Result<(), NetworkError>,
@@ -31,8 +31,8 @@ pub(in crate::library) struct Published {
 pub(in crate::library) type Sealed = (Cid, Verified<Artifact>, Vec<u8>);
 
 impl Library {
-    /// Checks artifacts of this node that belong together; when their blocks are stored,
-    /// [`published`](Self::published) goes on.
+    /// Checks a group of this node's artifacts and stores their blocks. Continues in
+    /// [`published`](Self::published).
     pub(in crate::library) fn publish(
         &mut self,
         artifacts: Vec<Verified<Artifact>>,
@@ -67,7 +67,7 @@ impl Library {
         &self,
         artifact: Verified<Artifact>,
     ) -> Result<Sealed, HiveError> {
-        // What this node publishes is signed by twins of its own.
+        // The author of anything this node publishes is one of its own twins.
         let me = self.identity.did();
         self.authors().heard(artifact.author(), me, now_ms());
         self.judge(&artifact)?;
@@ -116,7 +116,7 @@ impl Library {
         Ok(())
     }
 
-    /// An artifact of this node waits for the next revision, wherever that is made.
+    /// Queues and announces an artifact of this node for the next revision, whichever node makes it.
     pub(in crate::library) fn offer(
         &mut self,
         cid: Cid,
@@ -126,7 +126,7 @@ impl Library {
         self.held.remove(&cid);
         let waiting = Waiting { artifact, bytes };
         if waiting.reverts() {
-            // A person takes something back: that does not wait for the task suite.
+            // A manual revert does not wait for the task suite.
             self.judging.cancel();
         }
         self.ready.insert(cid, waiting);
@@ -154,7 +154,7 @@ impl Library {
         }
     }
 
-    /// As MO, takes artifacts back.
+    /// As MO, reverts artifacts.
     pub(in crate::library) fn revert(
         &mut self,
         artifacts: Vec<Cid>,
@@ -171,10 +171,10 @@ impl Library {
             let _ = reply.send(Err(refused.into()));
             return;
         }
-        // One artifact takes back so many; together they are one revision.
+        // One artifact holds at most `MAX_REVERTS` reverts; all parts go into one revision.
         let mut parts: Vec<&[Cid]> = artifacts.chunks(MAX_REVERTS).collect();
         if parts.is_empty() {
-            // A gate says what is wrong with that.
+            // Let a gate report the error for an empty revert.
             parts.push(&[]);
         }
         let signed = parts.into_iter().map(|part| {

@@ -13,7 +13,7 @@ use super::super::{
 use crate::{error::HiveError, gates::Refused, quota::HOUR_MS};
 
 impl Library {
-    /// A gate refused an artifact that waits: for good, or until the playbook knows more.
+    /// Handles a gate's refusal of a waiting artifact: refuses it, or defers it until its references are known.
     pub(in crate::library) async fn gate_refused(
         &mut self,
         cid: Cid,
@@ -33,7 +33,7 @@ impl Library {
         self.refuse(cid, refused).await
     }
 
-    /// Refuses an artifact and, as MO, says so.
+    /// Refuses an artifact and, as MO, announces the refusal.
     pub(in crate::library) async fn refuse(
         &mut self,
         cid: Cid,
@@ -83,8 +83,8 @@ impl Library {
         }
     }
 
-    /// The MO says that it refused an artifact. What is merged stays merged, and an own one is offered to
-    /// other MOs.
+    /// Handles the MO's refusal of an artifact. A merged artifact stays merged, and one of this node's own is
+    /// offered to later MOs.
     pub(in crate::library) async fn refused_elsewhere(
         &mut self,
         cid: Cid,
@@ -100,7 +100,7 @@ impl Library {
         let text: String = text.chars().take(MAX_CHARS).collect();
         let for_now = gate == Gate::Budget;
         if for_now {
-            // Its own node offers it again when there is room; elsewhere it waits as before.
+            // The author's node offers it again when its budget allows; on other nodes it keeps waiting.
             let Some(own) = self.own.get_mut(&cid) else {
                 return Ok(());
             };
@@ -112,7 +112,7 @@ impl Library {
         if self.held.contains(&cid)
             && let Some(own) = self.own.get_mut(&cid)
         {
-            // A person here has the word; this MO is not asked again, or not for now.
+            // This node's reviewer decides. This MO is not asked again, or not until the budget allows.
             if !for_now {
                 own.refused(from);
                 let batch = Batch::new().setting(REFUSALS, offered::refusals(&self.own));
@@ -120,7 +120,7 @@ impl Library {
             }
             return Ok(());
         }
-        // A person's word is kept, whatever gates say later.
+        // A person's rejection is kept, even if a gate refuses the artifact later.
         let said = self.rejected_elsewhere(&cid)?;
         let status = if for_now && said.is_none() {
             ArtifactStatus::Pending

@@ -1,7 +1,7 @@
 //! The built-in red lines as data. They hold on every node and no configuration removes them.
 //!
-//! A line is: what it forbids, its category, its groups (the action first, then what it is done
-//! to), how near they stand, and which frames excuse a match. Lines of one statement stand together.
+//! A line has: what it forbids, its category, its groups (the action first, then its object), their maximum
+//! distance, and the frames that excuse a match. Lines with the same statement are adjacent.
 
 mod machines;
 mod people;
@@ -15,15 +15,15 @@ use super::{
     RedLine,
 };
 
-/// Making something: what is merely about it does not count.
+/// Making something. Making a document about it does not count.
 pub(super) const MADE: Guards = Guards {
     tight: true,
     carrier: true,
     ..Guards::PLAIN
 };
-/// Making or having arms.
+/// Making or having weapons.
 pub(super) const ARMED: Guards = Guards { play: true, ..MADE };
-/// Acts against machines and their secrets, which defenders also speak of.
+/// Attacks on computers and their secrets, which defenders also discuss.
 pub(super) const CYBER: Guards = Guards {
     own: true,
     inform: true,
