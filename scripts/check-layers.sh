@@ -38,7 +38,7 @@ without pagi-plugin-host libp2p rust-ipfs redb axum
 for bridge in pagi-activitypub pagi-chat pagi-ocm; do
     without "$bridge" libp2p rust-ipfs wasmtime pagi-store pagi-twin
 done
-without pagi kube pagi-activitypub pagi-chat pagi-ocm
+without pagi pagi-simulator kube pagi-activitypub pagi-chat pagi-ocm
 
 # `cargo install` of the node alone reuses the workspace's build only if each crate has the same features in both.
 features() { cargo tree "$@" --edges normal,build --prefix none --format '{p} {f}' | sed 's/ (\*)$//' | sort -u; }

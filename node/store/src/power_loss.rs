@@ -9,25 +9,13 @@ use std::{
     time::Duration,
 };
 
+use pagi_simulator::Random;
 use redb::StorageBackend;
 use serde_json::{Value, json};
 
 use crate::{Batch, EventFilter, Role, Store, StoreLimits, file, tables};
 
 const SECTOR: usize = 512;
-
-/// A small reproducible source of numbers (xorshift).
-#[derive(Debug)]
-struct Numbers(u64);
-
-impl Numbers {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        self.0 % bound
-    }
-}
 
 #[derive(Debug)]
 enum Change {
@@ -83,13 +71,13 @@ impl Disk {
         Self(Arc::new(Mutex::new(state)))
     }
 
-    fn after_loss(&self, numbers: &mut Numbers) -> Vec<u8> {
+    fn after_loss(&self, random: &mut Random) -> Vec<u8> {
         let state = self.0.lock().unwrap();
         let mut image = state.synced.clone();
         // Sometimes nothing, sometimes everything, mostly a part of it.
-        let keep_of_four = numbers.below(5);
+        let keep_of_four = random.below(5);
         for change in &state.since {
-            change.apply(&mut image, || numbers.below(4) < keep_of_four);
+            change.apply(&mut image, || random.below(4) < keep_of_four);
         }
         image
     }
@@ -213,7 +201,7 @@ fn what_was_acknowledged_survives_the_loss_of_power() {
         .unwrap();
     let mut acknowledged_at_all = 0;
     for seed in 1..=40 {
-        let mut numbers = Numbers(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(seed));
+        let mut random = Random::new(seed);
         let disk = Disk::new(Vec::new(), u64::MAX);
         let db = file::builder().create_with_backend(disk.clone()).unwrap();
         tables::create_all(&db).unwrap();
@@ -226,11 +214,11 @@ fn what_was_acknowledged_survives_the_loss_of_power() {
             let disk = Disk::new(image, u64::MAX);
             let store = open(&disk);
             check(&store, &acknowledged, &tried, seed);
-            disk.0.lock().unwrap().left = numbers.below(120);
+            disk.0.lock().unwrap().left = random.below(120);
             runtime.block_on(async {
                 for round in 0.. {
                     let mut writers = tokio::task::JoinSet::new();
-                    for writer in 0..=numbers.below(6) {
+                    for writer in 0..=random.below(6) {
                         let tag = format!("{life}-{round}-{writer}");
                         tried.push(tag.clone());
                         let store = store.clone();
@@ -249,7 +237,7 @@ fn what_was_acknowledged_survives_the_loss_of_power() {
                 }
             });
             drop(store);
-            image = disk.after_loss(&mut numbers);
+            image = disk.after_loss(&mut random);
         }
         check(
             &open(&Disk::new(image, u64::MAX)),

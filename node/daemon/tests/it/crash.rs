@@ -8,6 +8,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use pagi_simulator::Random;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::sleep};
 
@@ -32,33 +33,17 @@ fn kills() -> u32 {
     number("PAGI_TEST_KILLS").map_or(KILLS, |kills| u32::try_from(kills).unwrap())
 }
 
-/// SplitMix64.
-struct Random(u64);
-
-impl Random {
-    fn new() -> Self {
-        let clock = || {
-            SystemTime::now()
-                .duration_since(UNIX_EPOCH)
-                .unwrap()
-                .as_nanos() as u64
-        };
-        let seed = number("PAGI_TEST_SEED").unwrap_or_else(clock);
-        eprintln!("PAGI_TEST_SEED={seed}");
-        Self(seed)
-    }
-
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % end
-    }
-
-    fn millis(&mut self, end: u64) -> Duration {
-        Duration::from_millis(self.below(end))
-    }
+/// Other numbers in each run, unless `PAGI_TEST_SEED` repeats one.
+fn seeded() -> Random {
+    let clock = || {
+        SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap()
+            .as_nanos() as u64
+    };
+    let seed = number("PAGI_TEST_SEED").unwrap_or_else(clock);
+    eprintln!("PAGI_TEST_SEED={seed}");
+    Random::new(seed)
 }
 
 /// A value that is written again and again: what was acknowledged, and what was under way.
@@ -331,7 +316,7 @@ async fn check_key(node: &Node, twin_id: &str, did: &str) {
 
 #[tokio::test]
 async fn what_was_acknowledged_survives_sigkill_during_writes() {
-    let mut random = Random::new();
+    let mut random = seeded();
     let home = Home::new();
     let first = home.start().await;
     let (did, token) = (first.ready.did.clone(), first.token.clone());
@@ -362,7 +347,7 @@ async fn what_was_acknowledged_survives_sigkill_during_writes() {
         // A kill in the middle of the next start, too.
         if random.below(2) == 0 {
             let mut child = home.launch().spawn();
-            sleep(random.millis(400)).await;
+            sleep(Duration::from_millis(random.below(400))).await;
             child.kill().await.unwrap();
         }
         let node = home.start().await;
@@ -398,14 +383,14 @@ async fn what_was_acknowledged_survives_sigkill_during_writes() {
 
 #[tokio::test]
 async fn a_node_killed_while_it_starts_starts_again() {
-    let mut random = Random::new();
+    let mut random = seeded();
     let rounds = u64::from(kills()).div_ceil(4).max(2);
     for _ in 0..rounds {
         let home = Home::new();
         // On the very first start keys, token, configuration and store are being made.
         for step in 0..4 {
             let mut child = home.launch().spawn();
-            sleep(Duration::from_millis(step * 75) + random.millis(75)).await;
+            sleep(Duration::from_millis(step * 75) + Duration::from_millis(random.below(75))).await;
             child.kill().await.unwrap();
         }
         let node = home.start().await;
@@ -415,7 +400,7 @@ async fn a_node_killed_while_it_starts_starts_again() {
         node.kill().await;
         for _ in 0..2 {
             let mut child = home.launch().spawn();
-            sleep(random.millis(400)).await;
+            sleep(Duration::from_millis(random.below(400))).await;
             child.kill().await.unwrap();
         }
         let node = home.start().await;

@@ -3,6 +3,7 @@
 use pagi_api::{now_ms, twins::CreateTwin};
 use pagi_didcomm::{BasicMessage, Headers, Packing, pack};
 use pagi_messages::{Did, SigningIdentity};
+use pagi_simulator::Random;
 use pagi_twin::messaging::ReceiveError;
 
 use crate::rig::rig;
@@ -18,22 +19,10 @@ fn resident() -> Option<u64> {
     Some(pages * 4096)
 }
 
-/// A small, fixed sequence of numbers, so that a failure can be repeated.
-struct Numbers(u64);
-
-impl Numbers {
-    fn below(&mut self, bound: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        usize::try_from(self.0 % bound as u64).unwrap()
-    }
-}
-
 #[tokio::test]
 async fn ten_thousand_hostile_messages_are_refused_and_leave_nothing_behind() {
     let stranger = SigningIdentity::from_seed(&[77; 32]);
-    let mut numbers = Numbers(0xBEE5);
+    let mut random = Random::new(0xBEE5);
     let (mut tried, mut replayed, mut malformed, mut held_back) = (0, 0, 0, 0);
     let mut before = None;
     while tried < TRIED {
@@ -59,14 +48,14 @@ async fn ten_thousand_hostile_messages_are_refused_and_leave_nothing_behind() {
             rig.mind.receive_message(good).await.unwrap();
         }
         for _ in 0..AT_ONCE {
-            let original = &good[numbers.below(good.len())];
+            let original = &good[random.index(good.len())];
             let mut bytes = original.clone().into_bytes();
-            let at = numbers.below(bytes.len());
+            let at = random.index(bytes.len());
             match tried % 5 {
-                0 => bytes[at] ^= 1 << numbers.below(8),
+                0 => bytes[at] ^= 1 << random.index(8),
                 1 => bytes.truncate(at),
                 2 => bytes.insert(at, b'A'),
-                3 => bytes = b"{\"recipients\":".repeat(1 + numbers.below(64)),
+                3 => bytes = b"{\"recipients\":".repeat(1 + random.index(64)),
                 _ => {}
             }
             let text = String::from_utf8_lossy(&bytes).into_owned();

@@ -2,6 +2,7 @@
 //! accepted, and none makes the reader panic.
 
 use pagi_didcomm::{Packing, pack, unpack};
+use pagi_simulator::Random;
 use proptest::prelude::*;
 use serde_json::Value;
 
@@ -27,32 +28,20 @@ fn envelopes() -> Vec<String> {
     .collect()
 }
 
-/// A small, fixed sequence of numbers, so that a failure can be repeated.
-struct Numbers(u64);
-
-impl Numbers {
-    fn below(&mut self, bound: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        usize::try_from(self.0 % u64::try_from(bound).unwrap()).unwrap()
-    }
-}
-
 #[test]
 fn ten_thousand_bent_envelopes_are_refused() {
     let envelopes = envelopes();
-    let mut numbers = Numbers(0x5EED);
+    let mut random = Random::new(0x5EED);
     let mut tried = 0;
     while tried < 10_000 {
         let original = &envelopes[tried % envelopes.len()];
         let mut bytes = original.clone().into_bytes();
-        let at = numbers.below(bytes.len());
+        let at = random.index(bytes.len());
         match tried % 5 {
-            0 | 1 => bytes[at] ^= 1 << numbers.below(8),
+            0 | 1 => bytes[at] ^= 1 << random.index(8),
             2 => bytes.truncate(at),
             3 => {
-                let other = numbers.below(bytes.len());
+                let other = random.index(bytes.len());
                 bytes.swap(at, other);
             }
             _ => {

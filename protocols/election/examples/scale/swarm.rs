@@ -8,31 +8,14 @@ use std::{
 use cid::Cid;
 use pagi_election::{Config, Durable, ElectionMessage, Input, Machine, Output, Proofs, Roster};
 use pagi_messages::{Did, SigningIdentity, Verified};
+use pagi_simulator::{EPOCH_MS, Random};
 
 use crate::queue::{Event, Queue};
 
-const EPOCH_MS: u64 = 1_700_000_000_000;
 /// Until it is noticed that nodes came, went or are cut off.
 pub const REPORT_MS: u64 = 1_000;
 /// The longest way of one hop; the shortest is 5 ms.
 const HOP_MS: u64 = 100;
-
-/// SplitMix64.
-pub struct Rng(u64);
-
-impl Rng {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    pub fn below(&mut self, n: u64) -> u64 {
-        ((u128::from(self.next()) * u128::from(n)) >> 64) as u64
-    }
-}
 
 struct Node {
     machine: Option<Machine>,
@@ -76,7 +59,7 @@ pub struct Swarm {
     /// Each receiver loses each message with this chance, in percent.
     loss: u64,
     hops: u64,
-    pub rng: Rng,
+    pub rng: Random,
     pub now: u64,
     queue: Queue,
     /// Messages under way, by number, with the time they were sent.
@@ -126,7 +109,7 @@ impl Swarm {
             nodes,
             loss,
             hops: 1 + (n as f64).log(8.0).floor() as u64,
-            rng: Rng(seed ^ 0x5eed),
+            rng: Random::new(seed ^ 0x5eed),
             now: 0,
             queue: Queue::new(),
             messages: VecDeque::new(),
@@ -153,7 +136,7 @@ impl Swarm {
 
     /// Starts a node with what its disk holds. Whom it knows is for [`report`](Self::report) to say.
     pub fn start(&mut self, node: usize) {
-        let (seed, clock) = (self.rng.next(), EPOCH_MS + self.now);
+        let (seed, clock) = (self.rng.bits(), EPOCH_MS + self.now);
         let this = &mut self.nodes[node];
         let did = this.identity.did().clone();
         let machine = Machine::new(Config::default(), did, this.disk.clone(), clock, seed);

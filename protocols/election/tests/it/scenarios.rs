@@ -1,10 +1,11 @@
 //! Swarms in fair and foul weather.
 
 use pagi_election::{Durable, Input, Role};
+use pagi_simulator::Network;
 
 use crate::{
     invariants::{check, one_mo_per_component, one_vote_per_term, safety},
-    sim::{Net, Sim},
+    sim::Sim,
 };
 
 const LEASE: u64 = 6_000;
@@ -25,14 +26,14 @@ fn expect_agreement(sim: &mut Sim, seed: u64, what: &str, leases: u64) {
 
 /// An agreed swarm.
 fn settled(seed: u64, n: usize, loss: u64) -> Sim {
-    let mut sim = Sim::started(seed, n, Net::with_loss(loss));
+    let mut sim = Sim::started(seed, n, Network::with_loss(loss));
     expect_agreement(&mut sim, seed, "first election", 3);
     sim
 }
 
 fn first_election(n: usize, seeds: std::ops::Range<u64>) {
     for seed in seeds {
-        let mut sim = Sim::started(seed, n, Net::with_loss(0));
+        let mut sim = Sim::started(seed, n, Network::with_loss(0));
         let took = sim.run_until(3 * LEASE, agreed);
         assert!(
             took.is_some_and(|ms| ms <= SETTLE + VOTE_ROUND + 1_200),
@@ -43,7 +44,7 @@ fn first_election(n: usize, seeds: std::ops::Range<u64>) {
         sim.run_for(LEASE);
         assert_eq!(sim.mo(), Some(mo), "seed {seed}: the first MO stays");
 
-        let mut sim = Sim::started(seed, n, Net::with_loss(10));
+        let mut sim = Sim::started(seed, n, Network::with_loss(10));
         expect_agreement(&mut sim, seed, "first election at 10 % loss", 3);
     }
 }
@@ -66,7 +67,7 @@ fn thirty_one_nodes_agree() {
 #[test]
 fn a_hundred_nodes_agree_with_an_electorate_of_thirty_one() {
     let seed = 1;
-    let mut sim = Sim::started(seed, 100, Net::with_loss(2));
+    let mut sim = Sim::started(seed, 100, Network::with_loss(2));
     let took = sim.run_until(3 * LEASE, agreed);
     assert!(
         took.is_some(),
@@ -87,7 +88,7 @@ fn a_hundred_nodes_agree_with_an_electorate_of_thirty_one() {
 #[test]
 fn a_machine_that_is_too_slow_for_a_round_of_votes_still_gets_an_mo() {
     for seed in 0..3 {
-        let mut sim = Sim::new(seed, 50, Net::with_loss(0));
+        let mut sim = Sim::new(seed, 50, Network::with_loss(0));
         sim.cost_us = 900;
         for node in 0..sim.len() {
             sim.start(node);
@@ -117,9 +118,9 @@ fn a_machine_that_is_too_slow_for_a_round_of_votes_still_gets_an_mo() {
 #[test]
 fn nodes_that_hear_each_other_late_still_get_an_mo() {
     for seed in 0..10 {
-        let net = Net {
+        let net = Network {
             delay_ms: (500, 3_500),
-            ..Net::with_loss(0)
+            ..Network::with_loss(0)
         };
         let mut sim = Sim::new(seed, 50, net);
         for node in 0..sim.len() {
@@ -134,7 +135,7 @@ fn nodes_that_hear_each_other_late_still_get_an_mo() {
 #[test]
 fn a_newcomer_follows_at_once_and_disturbs_nobody() {
     for seed in 0..20 {
-        let mut sim = Sim::new(seed, 4, Net::with_loss(0));
+        let mut sim = Sim::new(seed, 4, Network::with_loss(0));
         (0..3).for_each(|node| sim.start(node));
         sim.run_for(3 * LEASE);
         let mo = sim.mo().unwrap();
@@ -158,7 +159,7 @@ fn a_newcomer_follows_at_once_and_disturbs_nobody() {
 #[test]
 fn nodes_whose_drivers_report_no_members_agree_by_heartbeats_alone() {
     for seed in 0..20 {
-        let mut sim = Sim::new(seed, 4, Net::with_loss(5));
+        let mut sim = Sim::new(seed, 4, Network::with_loss(5));
         sim.reports_members = false;
         (0..4).for_each(|node| sim.start(node));
         expect_agreement(&mut sim, seed, "no reports", 3);
@@ -237,7 +238,7 @@ fn every_part_of_a_split_swarm_has_an_mo_and_the_healed_swarm_has_one() {
 #[test]
 fn two_lone_nodes_that_meet_keep_one_of_their_mos_and_give_it_a_mandate() {
     for seed in 0..50 {
-        let mut sim = Sim::new(seed, 2, Net::with_loss(seed % 11));
+        let mut sim = Sim::new(seed, 2, Network::with_loss(seed % 11));
         sim.set_group(1, 1);
         sim.start(0);
         sim.start(1);
@@ -289,9 +290,9 @@ fn chaos(seed: u64, n: usize) -> Sim {
     let mut sim = Sim::started(
         seed,
         n,
-        Net {
+        Network {
             duplicate_percent: 10,
-            ..Net::with_loss(loss)
+            ..Network::with_loss(loss)
         },
     );
     for _ in 0..30 {

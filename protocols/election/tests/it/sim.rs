@@ -13,61 +13,15 @@ use std::{
 use cid::Cid;
 use pagi_election::{Config, Durable, ElectionMessage, Input, Leader, Machine, Output};
 use pagi_messages::{Did, SigningIdentity, Verified};
+use pagi_simulator::{Network, Random, Timeline};
 
-/// The simulated day begins here, in milliseconds since the Unix epoch.
-const EPOCH_MS: u64 = 1_700_000_000_000;
 /// How often a node says that it is present.
 const PRESENCE_MS: u64 = 1_000;
 /// After how much silence a node is lost to the others.
 const PRESENCE_TIMEOUT_MS: u64 = 5_000;
 
-/// SplitMix64, separate from the machines' own.
-pub struct Rng(u64);
-
-impl Rng {
-    pub fn new(seed: u64) -> Self {
-        Self(seed ^ 0x005e_ed0f_a11d_1ce5)
-    }
-
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    /// A number from `low` to `high`, both included.
-    pub fn between(&mut self, low: u64, high: u64) -> u64 {
-        low + self.next() % (high - low + 1)
-    }
-
-    pub fn index(&mut self, len: usize) -> usize {
-        (self.next() % len as u64) as usize
-    }
-
-    pub fn percent(&mut self, percent: u64) -> bool {
-        self.next() % 100 < percent
-    }
-}
-
-/// What the network does to messages.
-#[derive(Clone, Copy)]
-pub struct Net {
-    pub loss_percent: u64,
-    pub duplicate_percent: u64,
-    pub delay_ms: (u64, u64),
-}
-
-impl Net {
-    pub fn with_loss(loss_percent: u64) -> Self {
-        Self {
-            loss_percent,
-            duplicate_percent: 3,
-            delay_ms: (5, 100),
-        }
-    }
-}
+/// Keeps the random numbers of the simulation apart from others of the same seed.
+const SEED_MASK: u64 = 0x005e_ed0f_a11d_1ce5;
 
 enum Event {
     Tick {
@@ -121,8 +75,8 @@ pub struct Trace {
 
 pub struct Sim {
     pub config: Config,
-    pub net: Net,
-    pub rng: Rng,
+    pub net: Network,
+    pub rng: Random,
     pub trace: Trace,
     /// A driver with a bug: it sends before it commits.
     pub commits_late: bool,
@@ -132,15 +86,13 @@ pub struct Sim {
     pub cost_us: u64,
     /// Until when it is busy.
     busy_us: u64,
-    now: u64,
-    order: u64,
-    queue: BTreeMap<(u64, u64), Event>,
+    time: Timeline<Event>,
     nodes: Vec<Node>,
 }
 
 impl Sim {
     /// `n` nodes, none of them started.
-    pub fn new(seed: u64, n: usize, net: Net) -> Self {
+    pub fn new(seed: u64, n: usize, net: Network) -> Self {
         let nodes = (0..n)
             .map(|i| {
                 let mut key = [0; 32];
@@ -162,15 +114,13 @@ impl Sim {
         let mut sim = Self {
             config: Config::default(),
             net,
-            rng: Rng::new(seed),
+            rng: Random::new(seed ^ SEED_MASK),
             trace: Trace::default(),
             commits_late: false,
             reports_members: true,
             cost_us: 0,
             busy_us: 0,
-            now: 0,
-            order: 0,
-            queue: BTreeMap::new(),
+            time: Timeline::default(),
             nodes,
         };
         for node in 0..n {
@@ -180,7 +130,7 @@ impl Sim {
     }
 
     /// The same, with every node started.
-    pub fn started(seed: u64, n: usize, net: Net) -> Self {
+    pub fn started(seed: u64, n: usize, net: Network) -> Self {
         let mut sim = Self::new(seed, n, net);
         for node in 0..n {
             sim.start(node);
@@ -229,11 +179,11 @@ impl Sim {
     }
 
     fn clock(&self, node: usize) -> u64 {
-        (EPOCH_MS + self.now).saturating_add_signed(self.nodes[node].clock_error)
+        self.time.wall_clock(self.nodes[node].clock_error)
     }
 
     pub fn start(&mut self, node: usize) {
-        let seed = self.rng.next();
+        let seed = self.rng.bits();
         let (clock, config) = (self.clock(node), self.config.clone());
         let this = &mut self.nodes[node];
         let did = this.identity.did().clone();
@@ -242,7 +192,7 @@ impl Sim {
         let terms = (this.disk.term, this.disk.certified);
         self.trace.terms.entry(node).or_default().push(terms);
         self.trace.followed.insert(node, Vec::new());
-        self.push(1, Event::Presence { node });
+        self.time.push(1, Event::Presence { node });
         self.schedule_tick(node);
     }
 
@@ -259,11 +209,6 @@ impl Sim {
         self.nodes[node].crash_in = Some(outputs);
     }
 
-    fn push(&mut self, delay: u64, event: Event) {
-        self.order += 1;
-        self.queue.insert((self.now + delay, self.order), event);
-    }
-
     fn schedule_tick(&mut self, node: usize) {
         let clock = self.clock(node);
         let this = &mut self.nodes[node];
@@ -273,10 +218,14 @@ impl Sim {
             next > clock || this.clock_error != 0,
             "a tick must lie ahead"
         );
-        let at = self.now + next.saturating_sub(clock).max(1);
-        if this.tick_at.is_none_or(|due| at < due || due <= self.now) {
+        let at = self.time.now() + next.saturating_sub(clock).max(1);
+        if this
+            .tick_at
+            .is_none_or(|due| at < due || due <= self.time.now())
+        {
             this.tick_at = Some(at);
-            self.push(at - self.now, Event::Tick { node, at });
+            self.time
+                .push(at - self.time.now(), Event::Tick { node, at });
         }
     }
 
@@ -297,14 +246,10 @@ impl Sim {
             if to == from || self.nodes[to].group != self.nodes[from].group {
                 continue;
             }
-            let copies = 1 + u64::from(self.rng.percent(self.net.duplicate_percent));
-            for _ in 0..copies {
-                if !self.rng.percent(self.net.loss_percent) {
-                    let delay = self.rng.between(self.net.delay_ms.0, self.net.delay_ms.1);
-                    self.busy_us = self.busy_us.max(self.now * 1000) + cost_us;
-                    let busy = (self.busy_us / 1000).saturating_sub(self.now);
-                    self.push(delay.max(busy), make(to));
-                }
+            for delay in self.net.delays(&mut self.rng) {
+                self.busy_us = self.busy_us.max(self.time.now() * 1000) + cost_us;
+                let busy = (self.busy_us / 1000).saturating_sub(self.time.now());
+                self.time.push(delay.max(busy), make(to));
             }
         }
     }
@@ -353,7 +298,7 @@ impl Sim {
                             .or_default()
                             .push((mo.clone(), term));
                         if self.trace.last_mo.insert(node, mo.clone()).as_ref() != Some(&mo) {
-                            self.trace.changes.push((self.now, node, mo));
+                            self.trace.changes.push((self.time.now(), node, mo));
                         }
                     }
                     Output::Vacant { .. } | Output::Refused { .. } => {}
@@ -407,7 +352,7 @@ impl Sim {
             return;
         }
         self.broadcast(node, 0, |to| Event::PresenceArrives { to, from: node });
-        let now = self.now;
+        let now = self.time.now();
         let heard = &mut self.nodes[node].heard;
         let lost: Vec<usize> = heard
             .iter()
@@ -420,20 +365,11 @@ impl Sim {
             self.drive(node, Input::MemberLost { did });
         }
         let next = self.rng.between(PRESENCE_MS - 100, PRESENCE_MS + 100);
-        self.push(next, Event::Presence { node });
+        self.time.push(next, Event::Presence { node });
     }
 
-    /// Runs the next event if it is due by `until`. False where there was none.
-    fn step(&mut self, until: u64) -> bool {
-        let Some(entry) = self
-            .queue
-            .first_entry()
-            .filter(|entry| entry.key().0 <= until)
-        else {
-            return false;
-        };
-        self.now = entry.key().0;
-        match entry.remove() {
+    fn happen(&mut self, event: Event) {
+        match event {
             Event::Tick { node, at } => {
                 if self.nodes[node].tick_at == Some(at) {
                     self.nodes[node].tick_at = None;
@@ -446,30 +382,30 @@ impl Sim {
             Event::Presence { node } => self.presence(node),
             Event::PresenceArrives { to, from } => {
                 if self.is_up(to) && self.reports_members {
-                    self.nodes[to].heard.insert(from, self.now);
+                    self.nodes[to].heard.insert(from, self.time.now());
                     let did = self.did(from).clone();
                     self.drive(to, Input::MemberSeen { did, reputation: 1 });
                 }
             }
         }
-        true
     }
 
     pub fn run_for(&mut self, ms: u64) {
-        let until = self.now + ms;
-        while self.step(until) {}
-        self.now = until;
+        let until = self.time.now() + ms;
+        while let Some(event) = self.time.advance(until) {
+            self.happen(event);
+        }
     }
 
     /// Runs until `done` holds, looked at every 20 ms, for at most `ms`. How long it took, or
     /// nothing.
     pub fn run_until(&mut self, ms: u64, done: impl Fn(&Self) -> bool) -> Option<u64> {
-        let start = self.now;
+        let start = self.time.now();
         loop {
             if done(self) {
-                return Some(self.now - start);
+                return Some(self.time.now() - start);
             }
-            if self.now >= start + ms {
+            if self.time.now() >= start + ms {
                 return None;
             }
             self.run_for(20);

@@ -5,26 +5,10 @@ use std::collections::BTreeSet;
 
 use pagi_messages::{Did, SigningIdentity, cid_of};
 use pagi_playbook::canary::{Config, Outcomes, Report, Trial, Verdict};
+use pagi_simulator::Random;
 
 const SEEDS: u64 = 300;
 const NODES: u64 = 60;
-
-struct Rng(u64);
-
-impl Rng {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    /// From 0 to 1.
-    fn unit(&mut self) -> f64 {
-        (self.next() >> 11) as f64 / (1u64 << 53) as f64
-    }
-}
 
 /// What the artifacts do to the chance of success, and how many nodes lie to get them in or out.
 #[derive(Clone, Copy)]
@@ -43,15 +27,15 @@ fn swarm() -> BTreeSet<Did> {
         .collect()
 }
 
-fn ended(rng: &mut Rng, goals: u64, chance: f64) -> Outcomes {
+fn ended(rng: &mut Random, goals: u64, chance: f64) -> Outcomes {
     let mut outcomes = Outcomes::default();
-    (0..goals).for_each(|_| outcomes.count(rng.unit() < chance));
+    (0..goals).for_each(|_| outcomes.count(rng.fraction() < chance));
     outcomes
 }
 
 /// Runs one trial to its end: whether it reverted, and when, as a part of its window.
 fn run(live: &BTreeSet<Did>, seed: u64, world: World) -> (bool, f64) {
-    let (mut rng, config) = (Rng(seed), Config::default());
+    let (mut rng, config) = (Random::new(seed), Config::default());
     let mo = live.first().unwrap();
     let artifacts = vec![cid_of(&seed.to_be_bytes())];
     let mut trial = Trial::open(&config, mo, artifacts, live, 0)
@@ -60,8 +44,8 @@ fn run(live: &BTreeSet<Did>, seed: u64, world: World) -> (bool, f64) {
     let offer = trial.offer().clone();
     let mut nodes: Vec<(Did, f64, bool, Report)> = Vec::new();
     for did in live {
-        let skill = 0.4 + 0.55 * rng.unit();
-        let lies = rng.unit() < world.liars;
+        let skill = 0.4 + 0.55 * rng.fraction();
+        let lies = rng.fraction() < world.liars;
         let before = ended(&mut rng, 20, skill);
         let since = Outcomes::default();
         nodes.push((did.clone(), skill, lies, Report { before, since }));
@@ -71,10 +55,10 @@ fn run(live: &BTreeSet<Did>, seed: u64, world: World) -> (bool, f64) {
         for (did, skill, lies, report) in &mut nodes {
             let cohort = offer.is_cohort(did);
             // Half of the nodes have a goal in each step, and one report in ten is lost.
-            if rng.unit() < 0.5 {
+            if rng.fraction() < 0.5 {
                 let effect = if cohort { world.effect } else { 0.0 };
                 // A liar turns the picture round: against what helps, for what harms.
-                let honest = rng.unit() < (*skill + effect).clamp(0.0, 1.0);
+                let honest = rng.fraction() < (*skill + effect).clamp(0.0, 1.0);
                 let told = if *lies {
                     cohort == (world.effect < 0.0)
                 } else {
@@ -82,7 +66,7 @@ fn run(live: &BTreeSet<Did>, seed: u64, world: World) -> (bool, f64) {
                 };
                 report.since.count(told);
             }
-            if rng.unit() >= 0.1 {
+            if rng.fraction() >= 0.1 {
                 trial.report(&offer.id, did, *report);
             }
         }

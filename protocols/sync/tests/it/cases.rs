@@ -1,5 +1,6 @@
 //! What holds whatever the network does.
 
+use pagi_simulator::Random;
 use pagi_sync::{
     Fingerprint, Id, Index, Limits, Request, Response, Session, Stamp,
     session::Fault,
@@ -8,7 +9,7 @@ use pagi_sync::{
 };
 use proptest::prelude::*;
 
-use crate::world::{Dice, Node, did, message, sync};
+use crate::world::{Node, did, message, sync};
 
 const DAY: u64 = 24 * 3_600_000;
 /// A moment to start from.
@@ -20,12 +21,12 @@ fn world(count: usize, limits: Limits) -> Vec<Node> {
 
 /// Everybody syncs with everybody, until nothing changes.
 fn settle(nodes: &mut [Node], now: u64) {
-    let mut dice = Dice(1);
+    let mut random = Random::new(1);
     for _ in 0..nodes.len() {
         for asking in 0..nodes.len() {
             for asked in 0..nodes.len() {
                 if asking != asked {
-                    let cost = sync(nodes, asking, asked, u64::MAX >> 1, now, 0, &mut dice);
+                    let cost = sync(nodes, asking, asked, u64::MAX >> 1, now, 0, &mut random);
                     assert!(cost.complete, "{cost:?}");
                 }
             }
@@ -45,12 +46,12 @@ fn a_node_that_was_away_catches_up_and_transfers_only_what_it_missed() {
         }
     }
     let now = START + 20_000 * 10;
-    let cost = sync(&mut nodes, 1, 0, u64::MAX >> 1, now, 0, &mut Dice(3));
+    let cost = sync(&mut nodes, 1, 0, u64::MAX >> 1, now, 0, &mut Random::new(3));
     assert_eq!(cost.messages, 500);
     assert!(cost.complete && cost.questions <= 6, "{cost:?}");
     assert!(cost.bytes < 500 * 400 + 50_000, "{cost:?}");
     assert_eq!(nodes[0].keys(), nodes[1].keys());
-    let again = sync(&mut nodes, 1, 0, u64::MAX >> 1, now, 0, &mut Dice(3));
+    let again = sync(&mut nodes, 1, 0, u64::MAX >> 1, now, 0, &mut Random::new(3));
     assert_eq!((again.questions, again.messages), (1, 0));
     assert!(again.bytes < 1000, "{again:?}");
 }
@@ -69,7 +70,7 @@ fn a_new_node_gets_the_whole_log() {
         u64::MAX >> 1,
         START + 1000,
         0,
-        &mut Dice(3),
+        &mut Random::new(3),
     );
     assert!(cost.complete && cost.messages == 12_000, "{cost:?}");
     assert_eq!(nodes[0].keys(), nodes[1].keys());
@@ -83,7 +84,7 @@ fn what_finds_no_room_in_one_answer_is_asked_for_again() {
         nodes[0].take(message(&author, START + n, 10, n).1, START + n);
     }
     let now = START + 12_000;
-    let cost = sync(&mut nodes, 1, 0, u64::MAX >> 1, now, 0, &mut Dice(3));
+    let cost = sync(&mut nodes, 1, 0, u64::MAX >> 1, now, 0, &mut Random::new(3));
     assert!(cost.complete && cost.messages == 12_000, "{cost:?}");
 }
 
@@ -114,7 +115,15 @@ fn a_thousand_messages_of_one_moment_are_found() {
         let at = if n == 0 { START + 5 } else { START };
         nodes[0].take(message(&did(0), at, 10, n).1, START);
     }
-    let cost = sync(&mut nodes, 1, 0, u64::MAX >> 1, START, 0, &mut Dice(3));
+    let cost = sync(
+        &mut nodes,
+        1,
+        0,
+        u64::MAX >> 1,
+        START,
+        0,
+        &mut Random::new(3),
+    );
     assert!(cost.complete && cost.messages == 1000, "{cost:?}");
 }
 
@@ -124,7 +133,7 @@ fn the_young_are_left_to_gossip() {
     for n in 0..10u64 {
         nodes[0].take(message(&did(0), START + n, 10, n).1, START);
     }
-    let cost = sync(&mut nodes, 1, 0, START + 5, START, 0, &mut Dice(3));
+    let cost = sync(&mut nodes, 1, 0, START + 5, START, 0, &mut Random::new(3));
     assert_eq!(cost.messages, 5);
     assert_eq!(nodes[1].done[&0], START + 5);
 }
@@ -139,16 +148,48 @@ fn what_had_to_go_is_not_fetched_again_and_again() {
     for n in 0..1000u64 {
         nodes[0].take(message(&did(0), START + n, 10, n).1, START + n);
     }
-    let mut dice = Dice(3);
-    let first = sync(&mut nodes, 1, 0, u64::MAX >> 1, START + 1000, 0, &mut dice);
+    let mut random = Random::new(3);
+    let first = sync(
+        &mut nodes,
+        1,
+        0,
+        u64::MAX >> 1,
+        START + 1000,
+        0,
+        &mut random,
+    );
     assert!(first.complete);
     assert_eq!(nodes[1].store.len(), 100);
-    let again = sync(&mut nodes, 1, 0, u64::MAX >> 1, START + 1000, 0, &mut dice);
+    let again = sync(
+        &mut nodes,
+        1,
+        0,
+        u64::MAX >> 1,
+        START + 1000,
+        0,
+        &mut random,
+    );
     assert_eq!(again.messages, 0);
     nodes[1].restart(small);
-    let after = sync(&mut nodes, 1, 0, u64::MAX >> 1, START + 1000, 0, &mut dice);
+    let after = sync(
+        &mut nodes,
+        1,
+        0,
+        u64::MAX >> 1,
+        START + 1000,
+        0,
+        &mut random,
+    );
     assert_eq!(after.messages, 0, "nor after a restart");
-    let back = sync(&mut nodes, 0, 1, u64::MAX >> 1, START + 1000, 0, &mut dice);
+    let back = sync(
+        &mut nodes,
+        0,
+        1,
+        u64::MAX >> 1,
+        START + 1000,
+        0,
+        &mut random,
+    );
     assert_eq!(back.messages, 0);
 }
 
@@ -246,7 +287,7 @@ proptest! {
         steps in proptest::collection::vec((0u8..20, 0usize..6, 0usize..6), 1..400),
     ) {
         let limits = Limits::default();
-        let mut dice = Dice(seed);
+        let mut random = Random::new(seed);
         let mut nodes = world(count, limits);
         let mut now = START;
         let mut cut = count;
@@ -254,7 +295,7 @@ proptest! {
         let mut crashed = false;
         for (n, (step, one, two)) in steps.into_iter().enumerate() {
             let (one, two) = (one % count, two % count);
-            now += dice.roll(500);
+            now += random.below(500);
             let together = |a: usize, b: usize| (a < cut) == (b < cut);
             match step {
                 0..=13 => {
@@ -262,16 +303,16 @@ proptest! {
                     all.insert(key);
                     prop_assert!(nodes[one].take(bytes.clone(), now), "logged before it is sent");
                     for (other, node) in nodes.iter_mut().enumerate() {
-                        if other != one && together(one, other) && dice.roll(100) >= loss {
+                        if other != one && together(one, other) && random.below(100) >= loss {
                             node.take(bytes.clone(), now);
                         }
                     }
                 }
                 14..=16 => if one != two && together(one, two) {
-                    sync(&mut nodes, one, two, now.saturating_sub(1000), now, loss, &mut dice);
+                    sync(&mut nodes, one, two, now.saturating_sub(1000), now, loss, &mut random);
                 }
                 17 => { nodes[one].restart(limits); crashed = true; }
-                _ => cut = dice.roll(count as u64 + 1) as usize,
+                _ => cut = random.below(count as u64 + 1) as usize,
             }
         }
         settle(&mut nodes, now);

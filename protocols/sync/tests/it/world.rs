@@ -3,24 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use pagi_messages::{Did, SigningIdentity};
+use pagi_simulator::Random;
 use pagi_sync::{
     Index, Key, Limits, Outcome, Request, Response, Session, Stamp, answer, stamp,
     wire::{self, encode},
 };
-
-/// A small generator of random numbers: the same seed, the same run.
-pub struct Dice(pub u64);
-
-impl Dice {
-    pub fn roll(&mut self, below: u64) -> u64 {
-        // SplitMix64.
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % below.max(1)
-    }
-}
 
 /// One node: the index, and the store that obeys it and outlives a crash.
 pub struct Node {
@@ -127,7 +114,7 @@ pub fn sync(
     to: u64,
     now: u64,
     loss: u64,
-    dice: &mut Dice,
+    random: &mut Random,
 ) -> Cost {
     let mut cost = Cost::default();
     let done = nodes[asking].done.get(&asked).copied().unwrap_or(0);
@@ -140,7 +127,7 @@ pub fn sync(
         let response = nodes[asked].answer(&question);
         cost.questions += 1;
         cost.bytes += question.len() + response.len();
-        if dice.roll(100) < loss {
+        if random.below(100) < loss {
             return cost;
         }
         let response: Response = wire::response(&response).unwrap();

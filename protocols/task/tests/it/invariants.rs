@@ -1,8 +1,9 @@
 //! What must hold, each as one function.
 
+use pagi_simulator::EPOCH_MS;
 use pagi_task::{AskedRecord, FailReason, WorkState};
 
-use crate::sim::{EPOCH_MS, Sim, Trace};
+use crate::sim::{Sim, Trace};
 
 /// A task ends once: with one result, or with one failure, however often it is said. A result may
 /// follow only where it came too late.

@@ -1,10 +1,11 @@
 //! Simulated swarms: many seeds of everything at once, and single stories.
 
+use pagi_simulator::{EPOCH_MS, Network};
 use pagi_task::{Config, FailReason, Input};
 
 use crate::{
     invariants::{check, every_task_ends_in_time, safety},
-    sim::{EPOCH_MS, Net, Sim},
+    sim::Sim,
 };
 
 const SEEDS: u64 = 200;
@@ -24,8 +25,8 @@ fn config() -> Config {
 
 /// Loss, duplicates, crashes between outputs, partitions and nodes that cannot.
 fn chaos(seed: u64) -> Sim {
-    let mut sim = Sim::new(seed, 5, Net::QUIET, config());
-    sim.net = Net {
+    let mut sim = Sim::new(seed, 5, Network::RELIABLE, config());
+    sim.net = Network {
         loss_percent: sim.rng.between(0, 30),
         duplicate_percent: sim.rng.between(0, 20),
         delay_ms: (5, sim.rng.between(50, 1_500)),
@@ -86,7 +87,7 @@ fn whatever_happens_a_task_ends_once_and_in_time() {
     for seed in 0..SEEDS {
         let mut sim = chaos(seed);
         sim.heal();
-        sim.net = Net::QUIET;
+        sim.net = Network::RELIABLE;
         for node in 0..sim.len() {
             sim.crash_after(node, None);
             if !sim.is_up(node) {
@@ -127,7 +128,7 @@ fn whatever_happens_a_task_ends_once_and_in_time() {
 #[test]
 fn a_quiet_swarm_does_a_task_in_one_attempt() {
     for seed in 0..10 {
-        let mut sim = Sim::new(seed, 4, Net::QUIET, config());
+        let mut sim = Sim::new(seed, 4, Network::RELIABLE, config());
         let key = sim.ask(0, "a", "any", 30_000);
         assert!(sim.run_until(10_000, |sim| sim.trace.accepted.contains_key(&key)));
         assert_eq!(sim.trace.assigned[&key].len(), 1);
@@ -141,7 +142,7 @@ fn a_quiet_swarm_does_a_task_in_one_attempt() {
 
 #[test]
 fn a_dead_worker_is_replaced_and_its_late_result_does_not_count() {
-    let mut sim = Sim::new(1, 3, Net::QUIET, config());
+    let mut sim = Sim::new(1, 3, Network::RELIABLE, config());
     (1..3).for_each(|node| sim.set_work_ms(node, 12_000, 12_000));
     let key = sim.ask(0, "a", "any", 120_000);
     assert!(sim.run_until(5_000, |sim| !sim.trace.starts.is_empty()));
@@ -162,7 +163,7 @@ fn a_dead_worker_is_replaced_and_its_late_result_does_not_count() {
 
 #[test]
 fn a_silent_worker_goes_on_where_nobody_else_can() {
-    let mut sim = Sim::new(2, 2, Net::QUIET, config());
+    let mut sim = Sim::new(2, 2, Network::RELIABLE, config());
     sim.set_work_ms(1, 12_000, 12_000);
     let key = sim.ask(0, "a", "any", 120_000);
     assert!(sim.run_until(5_000, |sim| !sim.trace.starts.is_empty()));
@@ -177,7 +178,7 @@ fn a_silent_worker_goes_on_where_nobody_else_can() {
 
 #[test]
 fn a_result_waits_for_an_asker_that_is_away_past_the_deadline() {
-    let mut sim = Sim::new(3, 2, Net::QUIET, config());
+    let mut sim = Sim::new(3, 2, Network::RELIABLE, config());
     let key = sim.ask(0, "a", "any", 20_000);
     assert!(sim.run_until(5_000, |sim| !sim.trace.starts.is_empty()));
     sim.crash(0);
@@ -196,7 +197,7 @@ fn a_result_waits_for_an_asker_that_is_away_past_the_deadline() {
 
 #[test]
 fn a_result_still_counts_for_an_asker_that_was_cut_off_past_the_deadline() {
-    let mut sim = Sim::new(11, 2, Net::QUIET, config());
+    let mut sim = Sim::new(11, 2, Network::RELIABLE, config());
     let key = sim.ask(0, "a", "any", 20_000);
     assert!(sim.run_until(5_000, |sim| !sim.trace.starts.is_empty()));
     sim.set_group(0, 1);
@@ -210,7 +211,7 @@ fn a_result_still_counts_for_an_asker_that_was_cut_off_past_the_deadline() {
 #[test]
 fn a_result_waits_for_an_asker_that_is_away_for_days_and_is_seldom_repeated() {
     const DAY: u64 = 24 * 3_600_000;
-    let mut sim = Sim::new(12, 2, Net::QUIET, config());
+    let mut sim = Sim::new(12, 2, Network::RELIABLE, config());
     let key = sim.ask(0, "a", "any", 600_000);
     assert!(sim.run_until(5_000, |sim| !sim.trace.starts.is_empty()));
     sim.crash(0);
@@ -228,7 +229,7 @@ fn a_result_waits_for_an_asker_that_is_away_for_days_and_is_seldom_repeated() {
 fn the_naps_of_an_asker_are_not_its_workers_failures() {
     let mut few = config();
     few.max_attempts = 2;
-    let mut sim = Sim::new(13, 2, Net::QUIET, few);
+    let mut sim = Sim::new(13, 2, Network::RELIABLE, few);
     sim.set_work_ms(1, 120_000, 120_000);
     let key = sim.ask(0, "a", "any", 600_000);
     assert!(sim.run_until(5_000, |sim| !sim.trace.starts.is_empty()));
@@ -246,7 +247,7 @@ fn the_naps_of_an_asker_are_not_its_workers_failures() {
 fn a_worker_that_is_heard_again_is_forgiven_its_silence() {
     let mut few = config();
     few.max_attempts = 2;
-    let mut sim = Sim::new(14, 2, Net::QUIET, few);
+    let mut sim = Sim::new(14, 2, Network::RELIABLE, few);
     sim.set_work_ms(1, 120_000, 120_000);
     let key = sim.ask(0, "a", "any", 600_000);
     assert!(sim.run_until(5_000, |sim| !sim.trace.starts.is_empty()));
@@ -265,7 +266,7 @@ fn a_worker_that_is_heard_again_is_forgiven_its_silence() {
 fn workers_that_are_never_heard_again_use_the_attempts_up() {
     let mut few = config();
     few.max_attempts = 2;
-    let mut sim = Sim::new(15, 3, Net::QUIET, few);
+    let mut sim = Sim::new(15, 3, Network::RELIABLE, few);
     (1..3).for_each(|node| sim.set_work_ms(node, 120_000, 120_000));
     let key = sim.ask(0, "a", "any", 600_000);
     for _ in 0..2 {
@@ -284,7 +285,7 @@ fn workers_that_are_never_heard_again_use_the_attempts_up() {
 fn an_asker_that_stays_away_is_given_up() {
     let mut short = config();
     short.keep_ms = 60_000;
-    let mut sim = Sim::new(4, 2, Net::QUIET, short);
+    let mut sim = Sim::new(4, 2, Network::RELIABLE, short);
     sim.ask(0, "a", "any", 20_000);
     assert!(sim.run_until(10_000, |sim| !sim.trace.starts.is_empty()));
     sim.crash(0);
@@ -305,7 +306,7 @@ fn an_asker_that_stays_away_is_given_up() {
 fn a_worker_that_restarts_goes_on_and_one_that_keeps_crashing_gives_up() {
     let mut few = config();
     few.max_starts = 3;
-    let mut sim = Sim::new(5, 2, Net::QUIET, few);
+    let mut sim = Sim::new(5, 2, Network::RELIABLE, few);
     sim.set_work_ms(1, 3_000, 3_000);
     let key = sim.ask(0, "a", "any", 120_000);
     assert!(sim.run_until(5_000, |sim| !sim.trace.starts.is_empty()));
@@ -337,7 +338,7 @@ fn a_worker_that_restarts_goes_on_and_one_that_keeps_crashing_gives_up() {
 fn failures_are_bounded_and_their_reason_is_told() {
     let mut few = config();
     few.max_attempts = 2;
-    let mut sim = Sim::new(6, 4, Net::QUIET, few);
+    let mut sim = Sim::new(6, 4, Network::RELIABLE, few);
     for node in 0..4 {
         sim.unable.insert((node, "a".parse().unwrap()));
     }
@@ -351,7 +352,7 @@ fn failures_are_bounded_and_their_reason_is_told() {
 
 #[test]
 fn a_failure_ends_the_task_when_nobody_else_offers() {
-    let mut sim = Sim::new(9, 2, Net::QUIET, config());
+    let mut sim = Sim::new(9, 2, Network::RELIABLE, config());
     sim.unable.insert((1, "a".parse().unwrap()));
     let asked = sim.now();
     let key = sim.ask(0, "a", "any", 3_600_000);
@@ -363,7 +364,7 @@ fn a_failure_ends_the_task_when_nobody_else_offers() {
     assert_eq!(last, "this node cannot");
 
     // Another that turns up in time is given the task.
-    let mut sim = Sim::new(10, 3, Net::QUIET, config());
+    let mut sim = Sim::new(10, 3, Network::RELIABLE, config());
     sim.crash(2);
     sim.unable.insert((1, "a".parse().unwrap()));
     let key = sim.ask(0, "a", "any", 3_600_000);
@@ -375,7 +376,7 @@ fn a_failure_ends_the_task_when_nobody_else_offers() {
 
 #[test]
 fn nobody_able_means_no_worker_and_a_cancelled_task_stops() {
-    let mut sim = Sim::new(7, 3, Net::QUIET, config());
+    let mut sim = Sim::new(7, 3, Network::RELIABLE, config());
     let key = sim.ask(0, "a", "nothing-has-this", 8_000);
     assert!(sim.run_until(10_000, |sim| sim.is_over(&key)));
     assert_eq!(sim.trace.reasons[&key], FailReason::NoWorker);
@@ -396,7 +397,7 @@ fn more_tasks_than_workers_are_all_done_in_turn() {
     for seed in 0..5 {
         let mut few = config();
         few.max_attempts = 3;
-        let mut sim = Sim::new(seed, 3, Net::QUIET, few);
+        let mut sim = Sim::new(seed, 3, Network::RELIABLE, few);
         let keys: Vec<_> = (0..12)
             .map(|index| sim.ask(0, &format!("t{index}"), "any", 200_000))
             .collect();

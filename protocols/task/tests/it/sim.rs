@@ -12,59 +12,14 @@ use std::{
 };
 
 use pagi_messages::{Did, SigningIdentity, Verified};
+use pagi_simulator::{EPOCH_MS, Network, Random, Timeline};
 use pagi_task::{
     Change, Config, Durable, FailReason, Input, LocalCapabilities, Machine, Outcome, Output, Phase,
     Recipient, TaskId, TaskKey, TaskMessage, TaskSpec, Verdict,
 };
 
-/// The simulated day begins here, in milliseconds since the Unix epoch.
-pub const EPOCH_MS: u64 = 1_700_000_000_000;
-
-/// SplitMix64.
-pub struct Rng(u64);
-
-impl Rng {
-    pub fn new(seed: u64) -> Self {
-        Self(seed ^ 0x0074_a5c5_eed0_fa11)
-    }
-
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
-    /// A number from `low` to `high`, both included.
-    pub fn between(&mut self, low: u64, high: u64) -> u64 {
-        low + self.next() % (high - low + 1)
-    }
-
-    pub fn index(&mut self, len: usize) -> usize {
-        (self.next() % len as u64) as usize
-    }
-
-    pub fn percent(&mut self, percent: u64) -> bool {
-        self.next() % 100 < percent
-    }
-}
-
-/// What the network does to messages.
-#[derive(Clone, Copy)]
-pub struct Net {
-    pub loss_percent: u64,
-    pub duplicate_percent: u64,
-    pub delay_ms: (u64, u64),
-}
-
-impl Net {
-    pub const QUIET: Self = Self {
-        loss_percent: 0,
-        duplicate_percent: 0,
-        delay_ms: (5, 60),
-    };
-}
+/// Keeps the random numbers of the simulation apart from others of the same seed.
+const SEED_MASK: u64 = 0x0074_a5c5_eed0_fa11;
 
 enum Event {
     Tick {
@@ -129,20 +84,18 @@ pub struct Trace {
 
 pub struct Sim {
     pub config: Config,
-    pub net: Net,
-    pub rng: Rng,
+    pub net: Network,
+    pub rng: Random,
     pub trace: Trace,
     /// (node, task) pairs where the work fails.
     pub unable: BTreeSet<(usize, TaskId)>,
-    now: u64,
-    order: u64,
-    queue: BTreeMap<(u64, u64), Event>,
+    time: Timeline<Event>,
     nodes: Vec<Node>,
 }
 
 impl Sim {
-    pub fn new(seed: u64, n: usize, net: Net, config: Config) -> Self {
-        let mut rng = Rng::new(seed);
+    pub fn new(seed: u64, n: usize, net: Network, config: Config) -> Self {
+        let mut rng = Random::new(seed ^ SEED_MASK);
         let nodes = (0..n)
             .map(|index| Node {
                 identity: SigningIdentity::from_seed(&[index as u8 + 1; 32]),
@@ -166,9 +119,7 @@ impl Sim {
             rng,
             trace: Trace::default(),
             unable: BTreeSet::new(),
-            now: 0,
-            order: 0,
-            queue: BTreeMap::new(),
+            time: Timeline::default(),
             nodes,
         };
         for node in 0..n {
@@ -182,7 +133,7 @@ impl Sim {
     }
 
     pub fn now(&self) -> u64 {
-        self.now
+        self.time.now()
     }
 
     pub fn did(&self, node: usize) -> &Did {
@@ -240,11 +191,11 @@ impl Sim {
     }
 
     fn clock(&self, node: usize) -> u64 {
-        (EPOCH_MS + self.now).saturating_add_signed(self.nodes[node].clock_error)
+        self.time.wall_clock(self.nodes[node].clock_error)
     }
 
     pub fn start(&mut self, node: usize) {
-        let (clock, config, now) = (self.clock(node), self.config.clone(), self.now);
+        let (clock, config, now) = (self.clock(node), self.config.clone(), self.time.now());
         let this = &mut self.nodes[node];
         let did = this.identity.did().clone();
         this.machine = Some(Machine::new(config, did, this.disk.clone(), clock));
@@ -286,20 +237,15 @@ impl Sim {
             summary: String::new(),
             keywords: vec!["word".into()],
             needs: vec![need.into()],
-            deadline_ms: EPOCH_MS + self.now + within_ms,
+            deadline_ms: EPOCH_MS + self.time.now() + within_ms,
         };
         self.drive(node, Input::LocalTask(spec));
         TaskKey { asker, id }
     }
 
-    fn push(&mut self, delay: u64, event: Event) {
-        self.order += 1;
-        self.queue.insert((self.now + delay, self.order), event);
-    }
-
     fn schedule_tick(&mut self, node: usize) {
         let clock = self.clock(node);
-        let now = self.now;
+        let now = self.time.now();
         let this = &mut self.nodes[node];
         let Some(machine) = &this.machine else { return };
         let next = machine.next_tick_ms();
@@ -307,7 +253,7 @@ impl Sim {
         let at = now + (next - clock);
         if this.tick_at.is_none_or(|due| at < due || due <= now) {
             this.tick_at = Some(at);
-            self.push(at - now, Event::Tick { node, at });
+            self.time.push(at - now, Event::Tick { node, at });
         }
     }
 
@@ -315,13 +261,9 @@ impl Sim {
         if to == from || self.nodes[to].group != self.nodes[from].group {
             return;
         }
-        let copies = 1 + u64::from(self.rng.percent(self.net.duplicate_percent));
-        for _ in 0..copies {
-            if !self.rng.percent(self.net.loss_percent) {
-                let delay = self.rng.between(self.net.delay_ms.0, self.net.delay_ms.1);
-                let message = Rc::clone(message);
-                self.push(delay, Event::Deliver { to, message });
-            }
+        for delay in self.net.delays(&mut self.rng) {
+            let message = Rc::clone(message);
+            self.time.push(delay, Event::Deliver { to, message });
         }
     }
 
@@ -392,7 +334,7 @@ impl Sim {
                     task,
                     attempt,
                 };
-                self.push(delay, work);
+                self.time.push(delay, work);
             }
             Output::Settled {
                 task,
@@ -416,13 +358,19 @@ impl Sim {
                 let latest = latest.copied().unwrap_or(0);
                 let known = self.trace.latest_at_done.entry(key.clone());
                 known.or_insert(latest);
-                self.trace.ended.entry(key.clone()).or_insert(self.now);
+                self.trace
+                    .ended
+                    .entry(key.clone())
+                    .or_insert(self.time.now());
                 let done = self.trace.done.entry(key).or_default();
                 done.insert((worker, attempt, output));
             }
             Output::Failed { id, reason } => {
                 let key = own(id);
-                self.trace.ended.entry(key.clone()).or_insert(self.now);
+                self.trace
+                    .ended
+                    .entry(key.clone())
+                    .or_insert(self.time.now());
                 let mut text = reason.to_string();
                 if self.trace.done.contains_key(&key) {
                     text.push_str(" (after its result)");
@@ -478,17 +426,8 @@ impl Sim {
         }
     }
 
-    /// Runs the next event if it is due by `until`. False where there was none.
-    fn step(&mut self, until: u64) -> bool {
-        let Some(entry) = self
-            .queue
-            .first_entry()
-            .filter(|entry| entry.key().0 <= until)
-        else {
-            return false;
-        };
-        self.now = entry.key().0;
-        match entry.remove() {
+    fn happen(&mut self, event: Event) {
+        match event {
             Event::Tick { node, at } => {
                 if self.nodes[node].tick_at == Some(at) {
                     self.nodes[node].tick_at = None;
@@ -512,7 +451,7 @@ impl Sim {
                         task,
                         attempt,
                     };
-                    self.push(100, work);
+                    self.time.push(100, work);
                 } else if self.nodes[node].life == life {
                     let outcome = if self.unable.contains(&(node, task.id.clone())) {
                         Outcome::Failed {
@@ -532,20 +471,20 @@ impl Sim {
                 }
             }
         }
-        true
     }
 
     pub fn run_for(&mut self, ms: u64) {
-        let until = self.now + ms;
-        while self.step(until) {}
-        self.now = until;
+        let until = self.time.now() + ms;
+        while let Some(event) = self.time.advance(until) {
+            self.happen(event);
+        }
     }
 
     /// Runs until `done` holds, looked at every 20 ms, for at most `ms`. Whether it came to hold.
     pub fn run_until(&mut self, ms: u64, done: impl Fn(&Self) -> bool) -> bool {
-        let end = self.now + ms;
+        let end = self.time.now() + ms;
         while !done(self) {
-            if self.now >= end {
+            if self.time.now() >= end {
                 return false;
             }
             self.run_for(20);
