@@ -1,9 +1,8 @@
-//! What shows that a newcomer holds an invitation, and does not only know it.
+//! Proof that a newcomer holds an invitation, rather than having only seen it.
 //!
-//! Members tell each other by which invitation somebody came in, so every member can read it. An
-//! invitation for whoever holds it therefore names a public key; the private half travels in the
-//! join string alone. A newcomer signs its own name with that half: who reads the [`Claim`] later
-//! learns nothing that lets anybody else in.
+//! Members tell each other which invitation a newcomer used, so every member can read it. An invitation without
+//! an invitee therefore names a public key, and the private key is only in the join string. A newcomer signs its
+//! own DID with that key, so reading the [`Claim`] later does not help anybody else to get in.
 
 use cid::Cid;
 use pagi_messages::{Did, Domain, Signed, SigningIdentity, Verified, content::ContentError};
@@ -14,27 +13,27 @@ use crate::{
     ticket::SwarmKey,
 };
 
-/// A newcomer comes by an invitation, signed with the key of the invitation.
+/// States that a newcomer uses an invitation. Signed with the invitation's key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Claim {
     /// The invitation's id.
     pub invitation: Cid,
-    /// Who comes.
+    /// The newcomer.
     pub peer: Did,
 }
 
 impl Domain for Claim {
-    const DOMAIN: &'static str = "swarm-claim/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::CLAIM;
 }
 
-/// What an invitation names of a join string's secret: see [`Invitation::key`].
+/// The public key of a join string's secret: see [`Invitation::key`].
 #[must_use]
 pub fn key_of(secret: &SwarmKey) -> Did {
     SigningIdentity::from_seed(secret.as_bytes()).did().clone()
 }
 
-/// The claim of `peer`, who holds the join string's `secret`, to come by `invitation`.
+/// Signs the claim that `peer`, who holds the join string's `secret`, uses `invitation`.
 ///
 /// # Errors
 /// [`ContentError::Encode`] where the invitation has no canonical bytes.
@@ -51,8 +50,8 @@ pub fn claim(
     Ok(Verified::sign(&holder, body)?.into_signed())
 }
 
-/// Whether `claim` shows that `peer` holds `invitation`, whose id is `id`. One without a key asks for
-/// none.
+/// Checks that `claim` proves that `peer` holds `invitation`, whose id is `id`. An invitation without a key needs
+/// no claim.
 pub(crate) fn check(
     invitation: &Signed<Invitation>,
     id: &Cid,

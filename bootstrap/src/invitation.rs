@@ -37,7 +37,7 @@ pub struct Delegation {
 }
 
 impl Domain for Delegation {
-    const DOMAIN: &'static str = "swarm-delegation/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::DELEGATION;
 }
 
 /// Lets a newcomer into a swarm.
@@ -46,18 +46,18 @@ impl Domain for Delegation {
 pub struct Invitation {
     /// The swarm's id.
     pub swarm: Cid,
-    /// Who may use it; without one, whoever holds it.
+    /// Who may use it; if `None`, any holder may.
     pub invitee: Option<Did>,
     /// Milliseconds since the Unix epoch.
     pub issued_ms: u64,
     /// Nobody gets in with it after this time, in milliseconds since the Unix epoch. Members who
     /// came in before stay.
     pub not_after_ms: u64,
-    /// How many different DIDs may use it; without a number, any.
+    /// How many different DIDs may use it; `None` means no limit.
     pub max_uses: Option<u32>,
-    /// Where whoever holds it may use it: the public half of the key that the join string has the
-    /// private half of. A newcomer shows with it ([`Claim`](crate::Claim)) that it holds the string.
-    /// Without a key, whoever has read the invitation may use it.
+    /// For an invitation without an invitee: the public key whose private key is in the join string. A newcomer
+    /// proves that it holds the string with a [`Claim`](crate::Claim) signed by that key. Without a key, anyone
+    /// who has read the invitation may use it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<Did>,
     /// The issuer's right to invite, where it is not a founder.
@@ -67,10 +67,10 @@ pub struct Invitation {
 }
 
 impl Domain for Invitation {
-    const DOMAIN: &'static str = "swarm-invitation/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::INVITATION;
 }
 
-/// What a founder takes back.
+/// What a founder revokes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RevocationTarget {
@@ -78,7 +78,7 @@ pub enum RevocationTarget {
     Invitation(Cid),
     /// No invitation under this delegation ([`delegation_id`]) counts any more.
     Delegation(Cid),
-    /// This DID is put out, and what it issued no longer counts. Founders cannot be put out.
+    /// This DID is expelled, and what it issued no longer counts. Founders cannot be expelled.
     Member(Did),
 }
 
@@ -95,7 +95,7 @@ pub struct Revocation {
 }
 
 impl Domain for Revocation {
-    const DOMAIN: &'static str = "swarm-revocation/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::REVOCATION;
 }
 
 /// Why a peer, an invitation or a notice was refused.
@@ -104,7 +104,7 @@ pub enum Refusal {
     /// The swarm asks for an invitation and none was shown.
     #[error("this swarm admits members by invitation: ask one of its founders for one")]
     NotInvited,
-    /// More was shown at once than is looked at.
+    /// Too many items were presented at once.
     #[error("too many at once: show at most {0}")]
     TooMany(usize),
     /// It belongs to another swarm.
@@ -113,7 +113,7 @@ pub enum Refusal {
     /// It names somebody else.
     #[error("the invitation is for {0}")]
     WrongInvitee(Did),
-    /// Its time is over.
+    /// It has expired.
     #[error("it expired at {}: ask for a new one", utc(*.0))]
     Expired(u64),
     /// It was issued later than this node's clock allows.
@@ -122,7 +122,7 @@ pub enum Refusal {
     /// It is valid for longer than the swarm allows, or ends before it begins.
     #[error("it is valid for a time that this swarm does not allow")]
     Validity,
-    /// An invitation for nobody.
+    /// The invitation allows zero uses.
     #[error("an invitation with no uses admits nobody")]
     NoUses,
     /// The signature is not the author's.
@@ -131,28 +131,28 @@ pub enum Refusal {
     /// The issuer is neither a founder nor a founder's delegate.
     #[error("{0} is neither a founder of this swarm nor a founder's delegate")]
     NotAnIssuer(Did),
-    /// The delegation inside names another than the issuer.
+    /// The enclosed delegation is for somebody other than the issuer.
     #[error("the delegation is for {0}, who did not issue this invitation")]
     WrongDelegate(Did),
-    /// The delegation inside does not hold.
+    /// The enclosed delegation is invalid.
     #[error("the delegation does not hold: {0}")]
     Delegation(Box<Refusal>),
-    /// A founder took it back.
+    /// A founder revoked it.
     #[error("a founder revoked it")]
     Revoked,
     /// The newcomer does not show that it holds the join string.
     #[error("it is not shown that the join string is held: join with the whole string")]
     NotHeld,
-    /// A notice says less than is known.
+    /// The notice adds nothing to what is known.
     #[error("it is known already")]
     Known,
-    /// As many as were meant to have used it.
+    /// The invitation has no uses left.
     #[error("the invitation has been used as often as it may be")]
     UsedUp,
     /// The swarm has as many members as it may have.
     #[error("the swarm is full")]
     Full,
-    /// The author of a notice has no standing to give it.
+    /// The author of a notice has no authority to issue it.
     #[error("{0} has no standing for this notice")]
     NoStanding(Did),
     /// It has no canonical bytes.
@@ -171,7 +171,7 @@ struct Named<'a, T> {
     body: &'a T,
 }
 
-/// The name of what was said by whom, whatever the signature's bytes are.
+/// The CID of the author and the body, independent of the signature's bytes.
 fn id_of<T: Serialize>(signed: &Signed<T>) -> Result<Cid, ContentError> {
     let named = Named {
         author: &signed.author,
@@ -196,7 +196,7 @@ pub fn delegation_id(delegation: &Signed<Delegation>) -> Result<Cid, ContentErro
     id_of(delegation)
 }
 
-/// What an invitation that holds rests on.
+/// The ids of a valid invitation and of its delegation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Standing {
     pub(crate) id: Cid,
@@ -241,8 +241,8 @@ fn check_delegation(
     delegation_id(delegation).map_err(|_| Refusal::Form)
 }
 
-/// Whether `invitation` lets `peer` into the swarm at `now_ms`, but for what only a swarm's members
-/// know: revocations and uses. Signatures are checked last, because they cost most.
+/// Checks that `invitation` admits `peer` at `now_ms`. Does not check revocations and uses, which only members
+/// know. Signatures are checked last, because they cost most.
 ///
 /// # Errors
 /// [`Refusal`], the first reason found.

@@ -1,9 +1,8 @@
-//! What gates say to each other: a private request right after two nodes connect, both ways, and
-//! signed notices by gossip.
+//! Messages between gates: a private request in each direction right after two nodes connect, and signed notices
+//! by gossip.
 //!
-//! A [`Request::Admission`] holds an [`Ask`] as DAG-CBOR; the reply is an [`Answer`] as DAG-CBOR. A notice
-//! is gossiped as a [`Notice`]: what it says rests on its author's signature, so that any member can
-//! pass it on.
+//! A [`Request::Admission`] holds an [`Ask`] as DAG-CBOR; the reply is an [`Answer`] as DAG-CBOR. A notice is
+//! gossiped as a [`Notice`]. It is signed by its author, so any member can forward it.
 
 use cid::Cid;
 use pagi_messages::{
@@ -12,7 +11,7 @@ use pagi_messages::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{Admittance, Claim, Invitation, Revocation};
+use crate::{Admittance, Claim, Invitation, Refusal, Revocation};
 
 /// Most admittances that lead from a founder to a member.
 pub const MAX_PROOF: usize = 64;
@@ -25,61 +24,85 @@ const MAX_REASON: usize = 200;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ask {
-    /// May I come in? Here is what I have.
+    /// Asks for admission.
     Hello {
         /// The swarm's id.
         swarm: Cid,
         /// The asking node's invitations.
         invitations: Vec<Signed<Invitation>>,
-        /// Who let it in, who let that one in, and so on, a founder's word first.
+        /// The chain of admittances from a founder to the asking node, the founder's first.
         proof: Vec<Signed<Admittance>>,
-        /// What shows that it holds its invitations.
+        /// Proofs that the asking node holds its invitations.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         claims: Vec<Signed<Claim>>,
     },
-    /// You are not let in, and this is why.
+    /// Tells the peer that it is refused.
     Refused {
         /// The reason.
         reason: String,
     },
-    /// The notices after so many.
+    /// Asks for a page of notices.
     Notices {
-        /// How many the asking node has seen of the other's.
+        /// The offset: how many of the peer's notices the asking node has seen.
         after: u64,
     },
-    /// Who let this node in?
+    /// Asks for the proof of a node's membership.
     WhoIs {
         /// The node.
         did: Did,
     },
 }
 
+/// What a refused node can do to be let in.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Remedy {
+    /// Correct the clock of one of the machines.
+    SetClock,
+    /// Ask for another invitation.
+    #[default]
+    #[serde(other)]
+    NewInvitation,
+}
+
+impl From<&Refusal> for Remedy {
+    fn from(refusal: &Refusal) -> Self {
+        match refusal {
+            Refusal::NotYetValid(_) => Self::SetClock,
+            _ => Self::NewInvitation,
+        }
+    }
+}
+
 /// What the other gate answers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// You are in.
+    /// The asking node is admitted.
     Welcome {
-        /// What proves it to others.
+        /// The proof of its membership, to show to others.
         proof: Vec<Signed<Admittance>>,
-        /// What all notices held here come to, whatever their order.
+        /// An order-independent digest of all notices of the answering node.
         digest: String,
     },
-    /// You are not.
+    /// The asking node is refused.
     Refused {
         /// The reason.
         reason: String,
+        /// What may help.
+        #[serde(default)]
+        remedy: Remedy,
     },
-    /// A page of notices, in the order they were taken.
+    /// A page of notices, in the order they were accepted.
     Notices {
         /// The notices.
         notices: Vec<Notice>,
         /// How many there are in all.
         total: u64,
     },
-    /// What proves that a node is in; nothing where it is not.
+    /// The proof of a node's membership; empty if it is not a member.
     Proof {
-        /// The admittances, a founder's word first.
+        /// The admittances, the founder's first.
         proof: Vec<Signed<Admittance>>,
     },
     /// This node keeps no gate.
@@ -92,12 +115,12 @@ pub enum Answer {
 pub enum Notice {
     /// Somebody was let in.
     Admittance(Box<Signed<Admittance>>),
-    /// A founder took something back.
+    /// A founder revoked something.
     Revocation(Signed<Revocation>),
 }
 
 impl Notice {
-    /// The name of what it says.
+    /// The CID of the notice.
     ///
     /// # Errors
     /// [`ContentError::Encode`] where it has no canonical bytes.
@@ -122,7 +145,7 @@ pub fn read(body: &[u8]) -> Result<Ask, ContentError> {
     from_dag_cbor(body)
 }
 
-/// A reason of another node, fit to be shown.
+/// Strips control characters from another node's reason and truncates it for display.
 #[must_use]
 pub fn cut(reason: &str) -> String {
     let shown = reason.chars().filter(|c| !c.is_control());

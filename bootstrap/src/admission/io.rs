@@ -28,28 +28,28 @@ pub struct Admittance {
 }
 
 impl Domain for Admittance {
-    const DOMAIN: &'static str = "swarm-admittance/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::ADMITTANCE;
 }
 
 /// Something that happened.
 #[derive(Clone, Debug)]
 pub enum GateInput {
-    /// A peer, whose key is proven by the connection, shows what it has. Unverified as it is.
+    /// A peer, authenticated by the connection, presents its invitations. They are not verified yet.
     Present {
         /// The peer.
         peer: Did,
         /// Its invitations, at most [`MAX_PRESENTED`].
         invitations: Vec<Signed<Invitation>>,
-        /// What shows that it holds them, as many at most.
+        /// Proofs that it holds the invitations, with the same limit.
         claims: Vec<Signed<Claim>>,
     },
-    /// A founder takes something back.
+    /// A founder revokes something.
     Revoke(Verified<Revocation>),
     /// Another member let somebody in.
     Heard(Box<Verified<Admittance>>),
 }
 
-/// On what ground a peer is in.
+/// Why a peer is admitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Basis {
     /// It founded the swarm.
@@ -62,7 +62,7 @@ pub enum Basis {
     Invitation(Cid),
 }
 
-/// One entry of what must survive a crash. Entries are folded in the order they were persisted.
+/// A record that must survive a crash. Records are replayed in the order they were persisted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum GateRecord {
@@ -78,7 +78,7 @@ pub enum GateRecord {
         not_after_ms: u64,
         /// How often the invitation may be used.
         max_uses: Option<u32>,
-        /// Who said so; nobody where this node let it in itself.
+        /// The member that reported the admission; `None` if this node admitted the peer itself.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<Did>,
     },
@@ -89,9 +89,9 @@ pub enum GateRecord {
         /// The invitation.
         invitation: Cid,
     },
-    /// A founder took this back; a member taken back is none any more.
+    /// A founder revoked something. A revoked member loses its membership.
     Revoked {
-        /// What.
+        /// What was revoked.
         target: RevocationTarget,
     },
 }
@@ -105,14 +105,14 @@ pub enum GateOutput {
     Admitted {
         /// The peer.
         peer: Did,
-        /// On what ground.
+        /// Why it is admitted.
         basis: Basis,
     },
     /// Keep the peer out.
     Refused {
         /// The peer.
         peer: Did,
-        /// Why: of several invitations, the reason against the first.
+        /// The reason. With several invitations, it is the reason against the first.
         reason: Refusal,
     },
     /// Sign this as this node and tell the swarm.
@@ -124,7 +124,7 @@ pub enum GateOutput {
         /// Why.
         reason: Refusal,
     },
-    /// A notice was not taken.
+    /// A notice was not accepted.
     Ignored {
         /// Who signed it.
         author: Did,

@@ -32,6 +32,9 @@ pub struct NodeInfo {
     pub bootstrap: Vec<String>,
     /// `planner`, or the model's name and URL.
     pub inference: String,
+    /// The URL of the model server; absent where none is used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inference_url: Option<String>,
     /// How the private keys are kept: `plain files` or `encrypted`.
     #[serde(default)]
     pub keys: String,

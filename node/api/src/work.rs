@@ -36,6 +36,20 @@ pub enum TaskStatus {
     Failed,
 }
 
+/// Why a task is over without a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum TaskFailure {
+    /// No node offered to do it.
+    NoWorker,
+    /// No result came in time.
+    Deadline,
+    /// Every attempt failed.
+    Attempts,
+    /// The user took it back.
+    Cancelled,
+}
+
 /// Who works, or worked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct TaskWorker {
@@ -78,6 +92,9 @@ pub struct SwarmTask {
     /// Why there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The same for programs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<TaskFailure>,
 }
 
 /// A task of another node that this node was given.

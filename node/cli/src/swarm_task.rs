@@ -1,8 +1,9 @@
 //! `pagi swarm task` and `pagi swarm tasks`: work given to the swarm.
 
 use clap::{Args, Subcommand};
-use pagi_api::work::{AskSwarm, SwarmTask, SwarmTasks, TaskNews, TaskStatus, WorkedTask};
-use pagi_task::FailReason;
+use pagi_api::work::{
+    AskSwarm, SwarmTask, SwarmTasks, TaskFailure, TaskNews, TaskStatus, WorkedTask,
+};
 use time::OffsetDateTime;
 
 use super::{CliError, Context, select::OptionalTwinArg};
@@ -148,13 +149,13 @@ async fn watch(client: &Client, id: &str, ctx: &Context) -> anyhow::Result<()> {
 
 /// What to do about a task that failed, by why it did.
 fn next_step(task: &SwarmTask) -> &'static str {
-    let is = |why: FailReason| task.reason == Some(why.to_string());
-    if is(FailReason::Cancelled) {
+    let is = |why: TaskFailure| task.failure == Some(why);
+    if is(TaskFailure::Cancelled) {
         "give it again if it is wanted after all"
     } else if task.attempt == 0 {
         "nodes take tasks with `pagi run --accept-work`, for the tools that `[work] tools` in their \
          config.toml opens; `pagi swarm twins` finds who has which"
-    } else if is(FailReason::Deadline) {
+    } else if is(TaskFailure::Deadline) {
         "give it again with a longer --deadline"
     } else {
         "give it again in other words, or name the tool it takes with --need (`pagi swarm twins` shows \
@@ -306,24 +307,20 @@ fn of_work(task: &WorkedTask) -> &str {
 mod tests {
     use super::*;
 
-    fn failed(attempt: u32, why: FailReason) -> SwarmTask {
+    fn failed(attempt: u32, why: TaskFailure) -> SwarmTask {
         let task = serde_json::json!({"id": "t", "goal": "Count the boats", "asked_by": "did:key:a",
             "needs": [], "summary": "", "keywords": [], "deadline": "2026-01-01T00:00:00Z",
-            "status": "failed", "attempt": attempt, "reason": why.to_string()});
+            "status": "failed", "attempt": attempt, "reason": "no node offered to do it", "failure": why});
         serde_json::from_value(task).unwrap()
     }
 
     #[test]
     fn the_advice_fits_why_a_task_failed() {
-        let declined = FailReason::Attempts {
-            attempts: 1,
-            last: "no tool of this twin fits the goal".into(),
-        };
         for (attempt, why, wanted) in [
-            (0, FailReason::NoWorker, "--accept-work"),
-            (1, FailReason::Deadline, "longer --deadline"),
-            (1, declined, "other words"),
-            (0, FailReason::Cancelled, "if it is wanted"),
+            (0, TaskFailure::NoWorker, "--accept-work"),
+            (1, TaskFailure::Deadline, "longer --deadline"),
+            (1, TaskFailure::Attempts, "other words"),
+            (0, TaskFailure::Cancelled, "if it is wanted"),
         ] {
             let next = next_step(&failed(attempt, why));
             assert!(next.contains(wanted), "{next}");
@@ -348,7 +345,7 @@ mod tests {
     #[test]
     fn a_task_that_failed_is_listed_with_its_goal_and_why() {
         let tasks = SwarmTasks {
-            asked: vec![failed(0, FailReason::NoWorker)],
+            asked: vec![failed(0, TaskFailure::NoWorker)],
             worked: Vec::new(),
         };
         let text = list(None, &tasks);

@@ -218,7 +218,7 @@ fn object<T: DeserializeOwned + Serialize>(value: &Value) -> Result<T, Failure> 
             path.push_str(&escaped(field.trim_end_matches('`')));
             return invalid(path, "is missing".to_owned());
         }
-        invalid(path, message)
+        invalid(path, format!("is wrong: {message}"))
     })?;
     // A derived struct also reads from an array, field by field in order; the API does not.
     let back = serde_json::to_value(&typed)
@@ -249,18 +249,10 @@ fn invalid(path: String, message: String) -> Failure {
         path.as_str()
     };
     ApiError::Invalid {
-        detail: format!("{place} {}", message_after_place(&message)),
+        detail: format!("{place} {message}"),
         violations: vec![Violation { path, message }],
     }
     .into()
-}
-
-fn message_after_place(message: &str) -> String {
-    if message.starts_with("is ") || message.starts_with("must ") {
-        message.to_owned()
-    } else {
-        format!("is wrong: {message}")
-    }
 }
 
 fn pointer(path: &serde_path_to_error::Path) -> String {

@@ -216,6 +216,15 @@ impl ChatModel {
         matches!(self.backend, Backend::InNode(_)) || self.known().is_some()
     }
 
+    /// The base URL of its server; `None` for a model that runs in a node.
+    #[must_use]
+    pub fn server_url(&self) -> Option<&str> {
+        match &self.backend {
+            Backend::Server(server) => Some(&server.base),
+            Backend::InNode(_) | Backend::Peers(..) => None,
+        }
+    }
+
     /// Whether it runs on other nodes.
     #[must_use]
     pub fn is_borrowed(&self) -> bool {

@@ -1,13 +1,12 @@
 //! Who is in the swarm: the gate between the network and the rest of the node.
 //!
-//! Every node of a swarm with a genesis keeps a gate and decides for itself, by what it can verify:
-//! [`pagi_bootstrap::Gatekeeper`] judges, `keeper.rs` stores and carries out. Right after two nodes
-//! connect each asks the other to be let in ([`wire::Ask::Hello`]); until a node is in, the network
-//! gives it no gossip and no blocks, and nothing it says reaches the rest of the node. What members
-//! need to know of each other's decisions is gossiped as signed notices, and made up for after a
-//! connection where two nodes do not hold the same.
+//! Every node of a swarm with a genesis has a gate and decides for itself, based on what it can verify.
+//! [`pagi_bootstrap::Gatekeeper`] decides; `keeper.rs` stores the decisions and acts on them. Right after two
+//! nodes connect, each asks the other for admission ([`wire::Ask::Hello`]). Until a peer is admitted, it gets no
+//! gossip and no blocks, and none of its messages reach the rest of the node. Members gossip their decisions as
+//! signed notices. If two nodes find on connecting that their notices differ, they fetch each other's.
 //!
-//! A swarm that is a name alone has no gate: everybody is in.
+//! A swarm that has only a name (no genesis) has no gate: everybody is a member.
 
 mod admission_log;
 mod copies;
@@ -35,47 +34,47 @@ pub use self::copies::Copies;
 pub use self::invite::targets;
 pub use self::keeper::GateError;
 
-/// Commands waiting for the keeper.
+/// Capacity of the keeper's command queue.
 const COMMANDS: usize = 1024;
-/// Gossiped messages waiting for the keeper.
+/// Capacity of the keeper's gossip queue.
 const GOSSIPED: usize = 256;
 
 /// A swarm that this node made or was invited to.
 #[derive(Clone)]
 pub struct KnownSwarm {
-    /// What the swarm is.
+    /// The swarm's genesis block.
     pub block: SwarmBlock,
     /// Whom to dial.
     pub bootstrap: Vec<BootstrapAddress>,
     /// The swarm's pre-shared key.
     pub key: Option<SwarmKey>,
-    /// What lets this node in.
+    /// The invitation that admits this node.
     pub invitation: Option<Signed<Invitation>>,
-    /// What shows that this node holds the invitation, where that has a key.
+    /// Proves that this node holds the invitation, if the invitation has a key.
     pub secret: Option<SwarmKey>,
 }
 
-/// Those who want to know which nodes can hear this one.
+/// Callbacks for changes in which peers receive this node's messages.
 #[async_trait]
 pub trait Neighbours: Send + Sync {
-    /// A member was let in and hears what is said from now on.
+    /// A member was admitted and receives messages from now on.
     fn listens(&self);
 
-    /// A peer was sent away.
+    /// A peer was expelled.
     async fn gone(&self, peer_id: &str);
 }
 
-/// Who is in, by what this node knows.
+/// The members, as far as this node knows.
 #[derive(Clone, Debug, Default)]
 pub struct Members {
-    /// Whether everybody is who is not put out.
+    /// Whether every node that was not expelled is a member.
     everybody: bool,
     inside: BTreeSet<Did>,
     outside: BTreeSet<Did>,
 }
 
 impl Members {
-    /// Whether a node is in.
+    /// Whether a node is a member.
     pub fn has(&self, did: &Did) -> bool {
         !self.outside.contains(did) && (self.everybody || self.inside.contains(did))
     }
@@ -101,7 +100,7 @@ impl Facts {
 #[derive(Clone)]
 pub struct Gate {
     commands: mpsc::Sender<Command>,
-    /// What comes by gossip, in a queue of its own: a flood of it keeps nobody from the door.
+    /// Gossip has its own queue, so that a flood of it cannot block admissions.
     gossip: mpsc::Sender<Command>,
     members: watch::Receiver<Members>,
     facts: Arc<Facts>,
@@ -109,7 +108,7 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// Opens the gate, from what was stored of it.
+    /// Opens the gate from its stored state.
     ///
     /// # Errors
     /// [`GateError`] where the stored records cannot be read.
@@ -122,7 +121,7 @@ impl Gate {
         swarm: Swarm,
         neighbours: Arc<dyn Neighbours>,
     ) -> Result<(Self, JoinHandle<()>), GateError> {
-        let topic = topic(&network);
+        let topic = pagi_messages::wire::admission_topic(&network);
         let facts = Arc::new(Facts {
             identity,
             name,
@@ -152,12 +151,12 @@ impl Gate {
         Ok((gate, task))
     }
 
-    /// Whether a node is in.
+    /// Whether a node is a member.
     pub fn has(&self, did: &Did) -> bool {
         self.members.borrow().has(did)
     }
 
-    /// Whether the node of a peer id is in.
+    /// Whether the node with this peer id is a member.
     pub fn has_peer(&self, peer_id: &str) -> bool {
         Did::from_peer_id(peer_id).is_ok_and(|did| self.has(&did))
     }
@@ -176,8 +175,8 @@ impl Gate {
         }
     }
 
-    /// Lets gossip of members pass; takes that of others, and what is meant for the gate itself.
-    /// Never waits: what the gate has no time for is dropped.
+    /// Returns `message` if a member wrote it. Consumes gossip from non-members and notices for the gate itself.
+    /// Never blocks: if the gate's queue is full, the message is dropped.
     pub fn sieve(&self, message: GossipMessage) -> Option<GossipMessage> {
         if message.topic == *self.topic {
             self.gossip(Command::Notice(Box::new(message)));
@@ -192,13 +191,13 @@ impl Gate {
         }
         tracing::debug!(%author, "gossip of a node that is not let in");
         let forwarder = message.forwarder.clone();
-        // It may be in without this node having heard of it: then it will say it again.
+        // The author may be a member that this node does not know yet. If so, it will send the message again.
         message.verdict.ignore();
         self.gossip(Command::Unknown { author, forwarder });
         None
     }
 
-    /// Takes a request for the gate itself, of members and of others.
+    /// Handles a request to the gate, from a member or not.
     pub async fn answer(&self, request: InboundRequest) {
         match wire::read(&request.data) {
             Ok(ask) => {
@@ -225,10 +224,10 @@ impl Gate {
         answer.await.map_err(|_| stopping())
     }
 
-    /// Takes things back, as a founder.
+    /// Revokes members or invitations. Only founders may.
     ///
     /// # Errors
-    /// [`ApiError`]: not a founder, a target that cannot be taken back, the store failed.
+    /// [`ApiError`] if this node is not a founder, a target cannot be revoked, or the store fails.
     pub async fn revoke(&self, targets: Vec<RevocationTarget>) -> Result<Membership, ApiError> {
         let (reply, answer) = oneshot::channel();
         self.tell(Command::Revoke { targets, reply }).await;
@@ -236,7 +235,7 @@ impl Gate {
         self.membership().await
     }
 
-    /// A message that gets no place is ignored as it is dropped, and caught up with later.
+    /// If the queue is full, the message is dropped, which counts as ignoring it. The gate catches up later.
     fn gossip(&self, command: Command) {
         if self.gossip.try_send(command).is_err() {
             tracing::debug!("the gate has no time for a message");
@@ -247,11 +246,6 @@ impl Gate {
         // Fails only after shutdown.
         let _ = self.commands.send(command).await;
     }
-}
-
-/// The topic of the gates' notices.
-pub fn topic(network: &str) -> String {
-    format!("pagi-swarm-admission-v1/{network}")
 }
 
 fn stopping() -> ApiError {

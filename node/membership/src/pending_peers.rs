@@ -1,20 +1,21 @@
-//! Who stands at the door, for how long, and who was sent away. Pure: time comes in as an argument.
+//! Tracks the handshake state and deadlines of peers, and past refusals. Pure: time comes in as an argument.
 
 use std::collections::BTreeMap;
 
+use pagi_bootstrap::wire::Remedy;
 use pagi_messages::Did;
 
-/// How long a peer may take to show what it has, milliseconds.
+/// Time a peer has to prove its membership, in milliseconds.
 pub const GRACE_MS: u64 = 10_000;
 /// Pause between two attempts to ask a peer, milliseconds.
 const ASK_AGAIN_MS: u64 = 2_000;
-/// How long one that was sent away for the first time stays away, milliseconds. Doubled each time.
+/// Duration of a peer's first ban, in milliseconds. It doubles with each further refusal.
 const FIRST_BAN_MS: u64 = 15_000;
-/// How long a peer that is sent away takes to go at the most, milliseconds.
+/// Maximum time a refused peer takes to disconnect, in milliseconds.
 pub const LEAVES_MS: u64 = 5_000;
-/// The longest such time, milliseconds.
+/// Maximum duration of a ban, in milliseconds.
 pub const LONGEST_BAN_MS: u64 = 900_000;
-/// Most nodes remembered that were refused, or that refused.
+/// Maximum number of nodes in a [`Ledger`].
 const MAX_REMEMBERED: usize = 256;
 
 /// A connected peer.
@@ -26,18 +27,18 @@ pub struct Guest {
     pub admitted: bool,
     /// It has let this node in.
     pub welcomed: bool,
-    /// What its notices come to, once it said.
+    /// The digest of its notices, once it has sent one.
     pub digest: Option<String>,
-    /// Since when it is being sent away.
+    /// When this node began to disconnect it.
     leaving: Option<u64>,
 }
 
-/// Something to do about the guests.
+/// An action that is due for a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Due {
     /// Ask it again to let this node in.
     Ask(Did),
-    /// Its time is up.
+    /// It was not admitted within the grace period.
     Expired(Did),
 }
 
@@ -70,7 +71,7 @@ impl PendingPeers {
         self.guests.get_mut(did)
     }
 
-    /// It is being sent away: whether that is news.
+    /// Marks a peer as being disconnected. Returns `false` if it was marked already.
     pub fn leaving(&mut self, did: &Did, now_ms: u64) -> bool {
         match self.guests.get_mut(did) {
             Some(guest) => {
@@ -83,7 +84,7 @@ impl PendingPeers {
         }
     }
 
-    /// Whether it was sent away a moment ago and is not gone yet.
+    /// Whether the peer was refused a moment ago and is still connected.
     pub fn is_leaving(&self, did: &Did, now_ms: u64) -> bool {
         let leaving = self.guests.get(did).and_then(|guest| guest.leaving);
         leaving.is_some_and(|since| now_ms < since.saturating_add(LEAVES_MS))
@@ -99,7 +100,7 @@ impl PendingPeers {
     /// What is to be done at `now_ms`.
     pub fn due(&mut self, now_ms: u64) -> Vec<Due> {
         let mut due = Vec::new();
-        // One that never was heard to disconnect.
+        // Drop refused peers whose disconnect was never reported.
         self.guests.retain(|_, guest| {
             guest.leaving.is_none() || now_ms < guest.since_ms.saturating_add(LONGEST_BAN_MS)
         });
@@ -122,7 +123,7 @@ impl PendingPeers {
         due
     }
 
-    /// How many were asked to let this node in and have not said yet.
+    /// Number of peers that have not yet admitted this node, excluding those being disconnected.
     pub fn undecided(&self) -> usize {
         let open = |guest: &&Guest| !guest.welcomed && guest.leaving.is_none();
         self.guests.values().filter(open).count()
@@ -141,9 +142,11 @@ impl PendingPeers {
 pub struct Entry {
     /// Why.
     pub reason: String,
-    /// When it was last so, milliseconds since the Unix epoch.
+    /// What may help.
+    pub remedy: Remedy,
+    /// Time of the last refusal, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// How often in a row.
+    /// Number of consecutive refusals.
     pub times: u32,
 }
 
@@ -152,8 +155,13 @@ pub struct Entry {
 pub struct Ledger(BTreeMap<Did, Entry>);
 
 impl Ledger {
-    /// Notes a refusal; gives how long the node should stay away, milliseconds.
+    /// Records a refusal. Returns how long to ban the node, in milliseconds.
     pub fn note(&mut self, did: &Did, reason: &str, now_ms: u64) -> u64 {
+        self.note_with(did, reason, Remedy::default(), now_ms)
+    }
+
+    /// Like [`Ledger::note`], for a refusal that names its remedy.
+    pub fn note_with(&mut self, did: &Did, reason: &str, remedy: Remedy, now_ms: u64) -> u64 {
         if self.0.len() >= MAX_REMEMBERED && !self.0.contains_key(did) {
             let oldest = self.0.iter().min_by_key(|(_, entry)| entry.at_ms);
             if let Some(oldest) = oldest.map(|(did, _)| did.clone()) {
@@ -162,11 +170,13 @@ impl Ledger {
         }
         let entry = self.0.entry(did.clone()).or_insert(Entry {
             reason: String::new(),
+            remedy,
             at_ms: 0,
             times: 0,
         });
         entry.times = entry.times.saturating_add(1);
         reason.clone_into(&mut entry.reason);
+        entry.remedy = remedy;
         entry.at_ms = now_ms;
         let doublings = (entry.times - 1).min(16);
         FIRST_BAN_MS
@@ -174,7 +184,7 @@ impl Ledger {
             .min(LONGEST_BAN_MS)
     }
 
-    /// It is well with this node now.
+    /// Forgets the refusals recorded for `did`.
     pub fn clear(&mut self, did: &Did) {
         self.0.remove(did);
     }

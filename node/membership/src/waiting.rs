@@ -1,7 +1,7 @@
 //! Why this node is not in its swarm yet, and what its user can do about it. Pure.
 
 use pagi_api::membership::Waiting;
-use pagi_bootstrap::BootstrapAddress;
+use pagi_bootstrap::{BootstrapAddress, wire::Remedy};
 use pagi_messages::{
     Did,
     event::{from_unix_ms, rfc3339},
@@ -9,30 +9,30 @@ use pagi_messages::{
 
 use crate::pending_peers::Entry;
 
-/// What a node that waits knows of its own case.
+/// What a node that waits for admission knows about its own state.
 pub struct Situation<'a> {
     /// This node.
     pub me: &'a Did,
-    /// Whom to ask.
+    /// The founder to ask for an invitation.
     pub founder: Option<&'a Did>,
-    /// Whether a founder put this node out.
+    /// Whether a founder expelled this node.
     pub put_out: bool,
-    /// Until when its invitation holds, milliseconds since the Unix epoch, where it has one.
+    /// When its invitation expires, if it has one, in milliseconds since the Unix epoch.
     pub invitation: Option<u64>,
-    /// Connected nodes that have not said whether they let it in.
+    /// Number of connected nodes that have not yet admitted this one.
     pub undecided: usize,
-    /// Who refused it last, why, and how many nodes did.
+    /// The node that refused it last, the reason, and how many nodes refused it.
     pub refused: Option<(&'a Did, &'a Entry, usize)>,
-    /// The addresses its swarm is looked for at.
+    /// The bootstrap addresses it dials.
     pub dialled: &'a [BootstrapAddress],
     /// The time, milliseconds since the Unix epoch.
     pub now_ms: u64,
 }
 
-/// Addresses named in a reason.
+/// Maximum number of addresses listed in a reason.
 const NAMED: usize = 2;
 
-/// Why it waits.
+/// Explains why the node is still waiting.
 pub fn why(situation: &Situation<'_>) -> Waiting {
     let founder = situation.founder.map_or("a founder", Did::as_str);
     let new = format!(
@@ -68,10 +68,9 @@ pub fn why(situation: &Situation<'_>) -> Waiting {
             0 | 1 => String::new(),
             more => format!(" and {} more", more - 1),
         };
-        let next = if entry.reason.contains("clock") {
-            "set the clocks of this machine and of that one right".to_owned()
-        } else {
-            new
+        let next = match entry.remedy {
+            Remedy::SetClock => "set the clocks of this machine and of that one right".to_owned(),
+            Remedy::NewInvitation => new,
         };
         return waiting(
             "refused",
@@ -134,11 +133,13 @@ mod tests {
         let (me, founder, member) = (did(1), did(2), did(3));
         let refused = Entry {
             reason: "the invitation has been used as often as it may be".to_owned(),
+            remedy: Remedy::NewInvitation,
             at_ms: 5,
             times: 2,
         };
         let early = Entry {
             reason: "it was issued ahead of this node's clock".to_owned(),
+            remedy: Remedy::SetClock,
             ..refused.clone()
         };
         let address = format!("/ip4/127.0.0.1/tcp/4011/p2p/{}", founder.peer_id().unwrap());

@@ -36,7 +36,7 @@ pub struct Policy {
 }
 
 impl Domain for Policy {
-    const DOMAIN: &'static str = "keep-policy/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::KEEP_POLICY;
 }
 
 impl Policy {

@@ -25,56 +25,56 @@ use crate::{
     ports::{Glance, Swarm},
 };
 
-/// The youngest messages are left to gossip.
+/// Messages younger than this are not synced, because gossip may still deliver them.
 const LEFT_TO_GOSSIP: Duration = Duration::from_secs(3);
-/// Time between two looks at what is due.
+/// Interval between checks for due work.
 const TICK: Duration = Duration::from_secs(1);
-/// A node is compared with this soon after it came, at the earliest and at the latest.
+/// Minimum and maximum delay between a peer connecting and the first sync with it.
 const AFTER_COMING: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(2));
-/// A random node is compared with this often,
+/// Normal interval between syncs with a random peer.
 const QUIET: Duration = Duration::from_secs(30);
-/// and this often when much is going on, or something was missing.
+/// Interval between syncs when there are many new messages, or messages were missing.
 const BUSY: Duration = Duration::from_secs(5);
-/// New messages since the last comparing that are much.
+/// Number of new messages since the last sync at which the `BUSY` interval applies.
 const MUCH: u64 = 500;
-/// Time for one answer.
+/// Timeout for one sync request.
 const ANSWER_TIME: Duration = Duration::from_secs(20);
-/// Own messages older than this may go even though somebody who is here lacks them.
+/// Age after which own messages may be evicted even if a peer still lacks them.
 const HELD: Duration = Duration::from_secs(3600);
-/// How long a node that went is waited for.
+/// How long a disconnected peer is remembered.
 const GONE: Duration = Duration::from_secs(120);
-/// A node that compares its log with this one is expected to do it this often.
+/// A peer that has not asked to sync for this long no longer blocks eviction of own messages.
 const COMPARES: Duration = Duration::from_secs(600);
-/// How long a node that kept this one waiting for nothing comes last.
+/// How long a peer that was slow and delivered nothing is used only as a last resort.
 const LAST: Duration = Duration::from_secs(600);
-/// Fetched messages judged at the same time.
+/// Maximum number of fetched messages validated concurrently.
 const JUDGED_AT_ONCE: usize = 64;
-/// Nodes remembered.
+/// Maximum number of peers tracked.
 const MAX_PEERS: usize = 4096;
-/// Requests one node may make at once, and per second.
+/// Rate limit for each peer's requests: burst size, and requests per second.
 const ASKED: (f64, f64) = (60.0, 20.0);
-/// An answer that takes this long counts as one request more,
+/// Processing time of an answer that is charged as one extra request against the rate limit.
 const WORK: Duration = Duration::from_millis(10);
-/// up to so many: a machine that stands still is nobody's fault.
+/// Maximum number of extra requests charged for one answer. A stall of this machine is not the peer's fault.
 const MOST_WORK: f64 = 30.0;
 
 /// A node of the swarm.
 struct Peer {
-    /// Whether it is let in. Strangers are only remembered, for the case that they will be.
+    /// Whether it is admitted. Non-members are tracked only in case they are admitted later.
     member: bool,
-    /// When it went; `None` while it is here.
+    /// When it disconnected; `None` while it is connected.
     gone: Option<Instant>,
-    /// When to compare with it, beside the random choice.
+    /// When to sync with it, in addition to the random choice.
     due: Option<Instant>,
-    /// Up to where this node had all of its messages last.
+    /// The time up to which this node last had all of the peer's messages.
     done: u64,
-    /// Up to where it had all of this node's messages last.
+    /// The time up to which the peer last had all of this node's messages.
     has: u64,
-    /// When it came, or asked to compare last.
+    /// When it connected or last asked to sync.
     compared: Instant,
-    /// When it kept this node waiting for nothing.
+    /// When it was last slow and delivered nothing.
     slow: Option<Instant>,
-    /// Requests it may make.
+    /// Rate-limit tokens left, one per request.
     tokens: f64,
     filled: Instant,
 }
@@ -86,16 +86,16 @@ struct Waiting {
     done: oneshot::Sender<Result<(), NotLogged>>,
 }
 
-/// What work beside the task comes back with.
+/// The result of background work.
 enum Done {
     /// A message could not be stored.
     NotStored(Key),
-    /// It is stored.
+    /// A message was stored.
     Logged,
     Stored,
     /// The other node's answer.
     Answer(Result<Vec<u8>, String>),
-    /// The hive has judged what came.
+    /// The hive has validated the fetched messages.
     Judged,
 }
 
@@ -104,14 +104,14 @@ pub(super) struct Task {
     own: Did,
     glance: Glance,
     index: Index,
-    /// By which messages expire.
+    /// The clock by which messages expire.
     clock: SureClock,
     commands: mpsc::Receiver<Command>,
-    /// For those that judge.
+    /// Lets validation tasks send their results back.
     back: mpsc::WeakSender<Command>,
     counts: Arc<Counts>,
     peers: HashMap<String, Peer>,
-    /// Messages being judged.
+    /// Messages being validated.
     claimed: HashSet<Key>,
     waiting: VecDeque<Waiting>,
     session: Option<(String, Session)>,
@@ -124,13 +124,13 @@ pub(super) struct Task {
     work: JoinSet<Done>,
 }
 
-/// A random time between two.
+/// A random duration between `least` and `most`.
 fn between(least: Duration, most: Duration) -> Duration {
     let random = Uuid::new_v4().as_u128() as u32;
     least + (most - least).mul_f64(f64::from(random) / f64::from(u32::MAX))
 }
 
-/// Tells whoever waits what became of a message.
+/// Sends the result to the caller, if one is waiting.
 fn tell(done: Option<oneshot::Sender<Result<(), NotLogged>>>, result: Result<(), NotLogged>) {
     if let Some(done) = done {
         // It may have given up waiting.
@@ -222,7 +222,7 @@ impl Task {
             }
             Command::Claim { key, new } => {
                 let wanted = self.index.wants(&key.0, &key.1, now_ms());
-                // One that the log does not want, because it is full, still is new to the hive.
+                // A message that the log rejects because it is full is still new to the hive.
                 let known = self.index.contains(&key.0, &key.1);
                 let free = (wanted || !known) && self.claimed.insert(key.clone());
                 if new.send(free).is_err() && free {
@@ -246,7 +246,7 @@ impl Task {
                     None => {}
                 }
             }
-            // Requests of strangers end at the gate.
+            // The gate has already dropped requests from non-members.
             Command::Asked {
                 peer_id,
                 data,
@@ -261,7 +261,7 @@ impl Task {
 
     // ---- the log ----
 
-    /// Puts in the own messages there is room for.
+    /// Logs as many waiting own messages as there is room for.
     fn log_waiting(&mut self) {
         while let Some(first) = self.waiting.front() {
             if first.done.is_closed() {
@@ -278,7 +278,7 @@ impl Task {
         }
     }
 
-    /// Whether a message of this node can be put in without losing one that somebody lacks.
+    /// Whether an own message can be logged without evicting one that a peer still lacks.
     fn has_room(&self) -> bool {
         if self.index.fill(&self.own) < 0.98 {
             return true;
@@ -289,13 +289,13 @@ impl Task {
         let lacking = self
             .peers
             .values()
-            // One that never compares does not wait for anything either.
+            // A peer that never syncs is not waiting for any message.
             .any(|peer| peer.member && peer.has < oldest && peer.compared.elapsed() < COMPARES);
         let held = u64::try_from(HELD.as_millis()).unwrap_or(u64::MAX);
         !lacking || oldest < now_ms().saturating_sub(held)
     }
 
-    /// Puts a message into index and store; `done` hears when it is durable.
+    /// Adds a message to the index and the store. `done` is notified when it is durable.
     fn put(
         &mut self,
         key: Key,
@@ -311,7 +311,7 @@ impl Task {
             }
             refused => {
                 let reason = format!("the log does not take the message: {refused:?}");
-                // One that is handled and not kept is not to be fetched over and over.
+                // Do not keep refetching a message that was handled but not kept.
                 self.index.refuse(key.0, key.1);
                 tell(done, Err(NotLogged(reason)));
                 return;
@@ -346,7 +346,7 @@ impl Task {
         });
     }
 
-    /// Looks at the clock.
+    /// Does the periodic work: expires messages and peers, and starts a sync if one is due.
     fn look(&mut self, asleep: bool, swarm: &Arc<dyn Swarm>) {
         let now = Instant::now();
         self.meet(swarm);
@@ -374,14 +374,12 @@ impl Task {
         self.peers
             .retain(|_, peer| peer.gone.is_none_or(|gone| now < gone + GONE));
         if asleep {
-            // This process stood still: gossip went by.
+            // This process was suspended and missed gossip, so sync now.
             self.next = now;
         }
         self.log_waiting();
         self.begin(swarm);
     }
-
-    // ---- other nodes ----
 
     fn done(&mut self, done: Done, swarm: &Arc<dyn Swarm>) {
         match done {

@@ -12,7 +12,8 @@ use crate::{
     error::StoreError,
     messages::{InboxMessage, MessageFate, OutboxMessage},
     model::{
-        ArtifactRecord, AuditRecord, EmotionRecord, MemoryEntry, Role, ToolRecord, TwinRecord,
+        ArtifactRecord, AuditRecord, EmotionRecord, MemoryEntry, MemoryKind, Role, ToolRecord,
+        TwinRecord,
     },
     synced::LogOp,
 };
@@ -102,9 +103,21 @@ impl Batch {
         self.with(Op::Twin(record))
     }
 
-    /// Appends to a twin's memory, with a fresh id. `ts` is RFC 3339.
+    /// Appends something to be remembered to a twin's memory, with a fresh id. `ts` is RFC 3339.
     pub fn memory(
         self,
+        twin_id: impl Into<String>,
+        role: Role,
+        content: impl Into<String>,
+        ts: impl Into<String>,
+    ) -> Self {
+        self.memory_of_kind(MemoryKind::Added, twin_id, role, content, ts)
+    }
+
+    /// Like [`Batch::memory`], for goals and answers too.
+    pub fn memory_of_kind(
+        self,
+        kind: MemoryKind,
         twin_id: impl Into<String>,
         role: Role,
         content: impl Into<String>,
@@ -117,38 +130,8 @@ impl Batch {
             role,
             content: content.into(),
             ts: ts.into(),
-            is_goal: false,
-            is_echo: false,
+            kind,
         }))
-    }
-
-    /// Appends a goal that a twin was given to its memory, like [`Batch::memory`].
-    pub fn goal_memory(
-        self,
-        twin_id: impl Into<String>,
-        goal: impl Into<String>,
-        ts: impl Into<String>,
-    ) -> Self {
-        let mut batch = self.memory(twin_id, Role::User, goal, ts);
-        if let Some(Op::Memory(entry)) = batch.ops.last_mut() {
-            entry.is_goal = true;
-        }
-        batch
-    }
-
-    /// Appends a twin's answer to its memory, like [`Batch::memory`]; see [`MemoryEntry::is_echo`].
-    pub fn answer_memory(
-        self,
-        twin_id: impl Into<String>,
-        answer: impl Into<String>,
-        is_echo: bool,
-        ts: impl Into<String>,
-    ) -> Self {
-        let mut batch = self.memory(twin_id, Role::Assistant, answer, ts);
-        if let Some(Op::Memory(entry)) = batch.ops.last_mut() {
-            entry.is_echo = is_echo;
-        }
-        batch
     }
 
     /// Empties an entry of a twin's memory, which no read returns from then on. Its number stays taken.

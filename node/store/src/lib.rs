@@ -46,8 +46,8 @@ pub use batch::{Batch, BatchOutcome};
 pub use error::StoreError;
 pub use messages::{InboxMessage, MessageFate, OutboxMessage, SettledMessage};
 pub use model::{
-    ArtifactRecord, AuditRecord, EmotionRecord, EventFilter, LoggedEvent, MemoryEntry, Role,
-    StoreLimits, ToolRecord, TwinRecord,
+    ArtifactRecord, AuditRecord, EmotionRecord, EventFilter, LoggedEvent, MemoryEntry, MemoryKind,
+    Role, StoreLimits, ToolRecord, TwinRecord,
 };
 pub use record::MAX_RECORD_BYTES;
 pub use store::Store;

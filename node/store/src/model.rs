@@ -105,6 +105,21 @@ impl FromStr for Role {
     }
 }
 
+/// How an entry came into a twin's memory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MemoryKind {
+    /// It was added to be remembered, under any role.
+    #[default]
+    Added,
+    /// The user gave it as a goal.
+    Goal,
+    /// The twin answered it to a goal.
+    Answer,
+    /// An answer that only repeats notes or refuses, so a search need not find it.
+    Echo,
+}
+
 /// One entry of a twin's memory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemoryEntry {
@@ -120,10 +135,8 @@ pub struct MemoryEntry {
     pub content: String,
     /// When, RFC 3339.
     pub ts: String,
-    /// Whether it was given as a goal, rather than to be remembered.
-    pub is_goal: bool,
-    /// Whether it is an answer that only repeats notes or refuses, so that a search need not find it.
-    pub is_echo: bool,
+    /// How it came into the memory.
+    pub kind: MemoryKind,
 }
 
 impl MemoryEntry {

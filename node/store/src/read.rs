@@ -444,8 +444,7 @@ fn memory_entry(twin_id: &str, seq: u64, bytes: &[u8]) -> Result<MemoryEntry, St
         role: stored.role,
         content: stored.content,
         ts: stored.ts,
-        is_goal: stored.is_goal,
-        is_echo: stored.is_echo,
+        kind: stored.kind,
     })
 }
 

@@ -30,12 +30,13 @@ use crate::{
     trim::{self, Tie},
 };
 
-/// What a request longer than allowed says about the peer that made it, in messages too many.
+/// Penalty for an oversize request, counted as this many messages over the rate limit.
 const TOO_LONG: u32 = 50;
-/// What one says that does not arrive, or whose reply is not read; that also happens to the honest.
+/// Penalty for a request that arrives too slowly or a reply that is not read, in messages over the rate
+/// limit. Low, because this also happens to honest peers.
 const SLOW: u32 = 10;
 
-/// What bitswap that is none, or blocks without end that nobody asked for, say.
+/// Penalty for an invalid bitswap message or too many unrequested blocks, in messages over the rate limit.
 const NO_BLOCKS: u32 = 50;
 
 type Exchange = request_response::Event<Asked, Vec<u8>>;
@@ -89,7 +90,7 @@ impl NodeBehaviour {
         self.count_held();
     }
 
-    /// What is held for others.
+    /// Updates the gauges of what this node holds for other peers.
     fn count_held(&mut self) {
         let records = self.net.kad.store_mut().records().count();
         let held = &self.counters;
@@ -141,7 +142,7 @@ impl NodeBehaviour {
                 if remaining_established == 0 {
                     self.peer_gone(peer_id);
                 } else if let Some(link) = link {
-                    // Closed by this node, and not for being dead: that is to be.
+                    // Intentional: this node closed the connection, and not because it was dead.
                     let meant = cause.is_none() && link.dead.is_none();
                     self.first_lost(peer_id, &link, meant);
                 }
@@ -185,7 +186,7 @@ impl NodeBehaviour {
 
     fn dial_failed(&mut self, peer: Option<PeerId>, connection: ConnectionId, error: &DialError) {
         let needless = matches!(error, DialError::DialPeerConditionFalse(_));
-        // A connected peer may be dialled at other addresses, to test them or for a better way.
+        // A connected peer may be dialled at other addresses, to test them or to find a better route.
         let lost = |peer: &PeerId| !self.peers.contains_key(peer);
         if let Some(peer) = peer.filter(|peer| !needless && lost(peer)) {
             self.dialer.failed(peer, Instant::now());
@@ -227,9 +228,9 @@ impl NodeBehaviour {
         self.count_members();
     }
 
-    /// gossipsub says what this node listens to over the first connection with a peer alone. Where that one
-    /// breaks and others remain, the peer may have been started anew since and know nothing of it: both
-    /// begin again.
+    /// gossipsub sends this node's subscriptions only over the first connection with a peer. If that one
+    /// breaks while others remain, the peer may have restarted and lost them. So disconnect completely and
+    /// start over.
     fn first_lost(&mut self, id: PeerId, lost: &Link, meant: bool) {
         let Some(peer) = self.peers.get(&id) else {
             return;
@@ -238,7 +239,7 @@ impl NodeBehaviour {
             .connections
             .values()
             .all(|link| lost.since < link.since);
-        // One through a relay is closed by either side once there is a better way.
+        // Either side closes a relayed connection once there is a better route.
         if first && !meant && !lost.relayed {
             tracing::debug!(peer = %id, "the first of several connections broke: beginning again");
             self.actions.push_back(Action::Disconnect(id));
@@ -254,7 +255,8 @@ impl NodeBehaviour {
         }
     }
 
-    /// A peer with none but dead connections is gone, though closing them may take a while.
+    /// Marks a connection as dead. A peer with only dead connections counts as gone, though closing them
+    /// may take a while.
     fn connection_dead(&mut self, id: PeerId, connection: ConnectionId) {
         let Some(peer) = self.peers.get_mut(&id) else {
             return;
@@ -273,7 +275,7 @@ impl NodeBehaviour {
         self.count_connections();
     }
 
-    /// Gives up connections this node has too many of.
+    /// Closes surplus idle connections.
     fn part_with_idle(&mut self, now: Instant) {
         let busy = |id: &PeerId| {
             let requests = &self.net.requests;
@@ -309,7 +311,7 @@ impl NodeBehaviour {
         }
     }
 
-    /// Bans the connected peers whose score is hopeless, for a while.
+    /// Temporarily bans connected peers that are graylisted or have the maximum rate-limit penalty.
     fn part_with_offenders(&mut self, now: Instant) {
         let graylist = scoring::thresholds().graylist_threshold;
         let gossip = &self.net.gossip;
@@ -320,7 +322,7 @@ impl NodeBehaviour {
         let offenders: Vec<PeerId> = self
             .peers
             .keys()
-            // A stranger's score is low for being one. It is the application that sends it away.
+            // An unadmitted peer always has a low score. The application decides whether to drop it.
             .filter(|peer| self.gate.is_in(peer) && bad(peer))
             .copied()
             .collect();
@@ -336,7 +338,7 @@ impl NodeBehaviour {
             return;
         }
         let links = self.peers.get(&id).map(|peer| &peer.connections);
-        // Behind a relay is not where the relay is.
+        // The IP address of a relayed connection is the relay's, not the peer's.
         let ips: Vec<IpAddr> = links
             .into_iter()
             .flat_map(|links| links.values())
@@ -369,8 +371,7 @@ impl NodeBehaviour {
         }
     }
 
-    /// Parts with a peer whose wantlist is longer than one may be. One of this machine may come back at
-    /// once.
+    /// Disconnects and bans a peer whose wantlist is too long. An exempt peer on this machine is not banned.
     fn wants_too_much(&mut self, peer: PeerId, wants: usize) {
         self.counters.wants_cut.add(1);
         tracing::warn!(%peer, wants, "a peer wants too many blocks at once");
@@ -397,7 +398,7 @@ impl NodeBehaviour {
         self.far_peers = self.peers.values().any(|peer| !(spare && peer.is_local()));
     }
 
-    /// Whether a peer is not held to any rate.
+    /// Whether a peer is exempt from rate limits.
     pub(crate) fn spared(&self, peer: &PeerId) -> bool {
         self.limits.spare_loopback && self.peers.get(peer).is_some_and(|peer| peer.is_local())
     }
@@ -444,7 +445,7 @@ impl NodeBehaviour {
             return; // a plain IPFS node: blocks only
         }
         let new = !std::mem::replace(&mut peer.member, true);
-        // A node that cannot be reached does not offer to answer.
+        // An unreachable node does not advertise the DHT protocol.
         if info.protocols.contains(&self.names.kad) && self.gate.is_in(&peer_id) {
             for addr in &addrs {
                 self.net.kad.add_address(&peer_id, addr.clone());
@@ -487,21 +488,17 @@ impl NodeBehaviour {
             Err(_) => {}
         }
     }
-
-    // ---- gossip ----
-
-    // ---- requests ----
 }
 
-/// Whether a dial failed because a connection from the port this node listens on to the same address
-/// is not quite gone. The transports wrap the system's error too deep to get at it.
+/// Whether a dial failed because an earlier connection from the listening port to the same address still
+/// lingers. Matches the text, because the transports wrap the OS error too deeply to downcast.
 fn is_port_taken(error: &DialError) -> bool {
     error.to_string().contains("Address already in use")
 }
 
-/// Whether a failed ping says that nobody is at the other end. The protocol keeps the first failure
-/// to itself, and after it opens a new stream; so a connection that went dead is reported as one
-/// where a stream could not be opened, not as one where an answer was late.
+/// Whether a failed ping means that the connection is dead. The ping protocol hides the first failure and
+/// then opens a new stream. So a dead connection is reported as a failure to open a stream, not as a
+/// timeout.
 fn is_dead(failure: &ping::Failure) -> bool {
     match failure {
         ping::Failure::Timeout | ping::Failure::Other { .. } => true,

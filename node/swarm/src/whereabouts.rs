@@ -1,7 +1,8 @@
-//! Where a DID is to be found: a record in the swarm's DHT, signed by the DID's own key, that ends.
+//! Where a DID can be reached: an expiring record in the swarm's DHT, signed by the DID's own key.
 //!
-//! A record is looked at before it is kept or believed: it must lie under the key of the DID that
-//! signed it, be of this day, and name no more than a few addresses. Of several the latest counts.
+//! A record is validated before it is stored or used. It must be stored under the key of the DID that
+//! signed it, be unexpired with a lifetime of at most a day, and name only a few addresses. Of several
+//! records the latest applies.
 
 use std::time::Duration;
 
@@ -13,13 +14,13 @@ use pagi_messages::{
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// How long a record holds.
+/// How long a record is valid.
 pub(crate) const LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// How far the clock of a record's author may be ahead.
+/// How far the clock of a record's author may be ahead, in milliseconds.
 const SKEW_MS: u64 = 120_000;
 /// Largest record, in bytes.
 pub(crate) const MAX_BYTES: usize = 4096;
-/// Addresses in a record.
+/// Maximum addresses in a record.
 pub(crate) const MAX_ADDRS: usize = 8;
 
 /// Where a DID is to be found.
@@ -31,15 +32,15 @@ pub struct Whereabouts {
     pub addrs: Vec<String>,
     /// When it was signed, milliseconds since 1970.
     pub issued_ms: u64,
-    /// When it ends.
+    /// When it expires, milliseconds since 1970.
     pub expires_ms: u64,
 }
 
 impl Domain for Whereabouts {
-    const DOMAIN: &'static str = "whereabouts/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::ADDRESS_RECORD;
 }
 
-/// Why a record is not believed.
+/// Why a record is rejected.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BadRecord {
     #[error("{0} bytes, more than {MAX_BYTES}")]
@@ -115,7 +116,7 @@ pub(crate) fn check(
     signed.verify().map_err(|error| malformed(&error))
 }
 
-/// A record as [`sign`] makes it. For tests that bend it.
+/// A record as [`sign`] makes it. For tests that corrupt it.
 #[doc(hidden)]
 pub fn whereabouts_record(
     identity: &SigningIdentity,
@@ -126,7 +127,7 @@ pub fn whereabouts_record(
     Some(sign(identity, &peer, addrs, now_ms).ok()?.1)
 }
 
-/// What is believed of a record found under the key of `did`. For tests that feed it arbitrary bytes.
+/// Validates a record found under the key of `did`. For fuzz tests.
 #[doc(hidden)]
 pub fn believed_whereabouts(did: &Did, value: &[u8], now_ms: u64) -> Option<Verified<Whereabouts>> {
     check(&key(did), value, now_ms).ok()

@@ -508,8 +508,7 @@ mod tests {
                 role: *role,
                 content: (*content).to_owned(),
                 ts,
-                is_goal: false,
-                is_echo: false,
+                kind: pagi_store::MemoryKind::Added,
             }
         });
         let playbook = playbook.unwrap();

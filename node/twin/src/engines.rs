@@ -33,6 +33,15 @@ impl Engine {
         }
     }
 
+    /// The URL of the model server that is used, if any.
+    #[must_use]
+    pub fn server_url(&self) -> Option<&str> {
+        match self {
+            Self::Planner => None,
+            Self::Assisted(model) | Self::Model(model) => model.server_url(),
+        }
+    }
+
     /// `planner`, or the model's name.
     #[must_use]
     pub fn name(&self) -> &str {

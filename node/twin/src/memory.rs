@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
-use pagi_store::{MemoryEntry, Role};
+use pagi_store::{MemoryEntry, MemoryKind, Role};
 
 use crate::{
     lexical::{Bm25, term_set},
@@ -20,17 +20,18 @@ const STATING: [&str; 7] = ["is", "are", "was", "were", "has", "have", "will"];
 /// Whether an entry tells something: neither an answer of the twin nor what it was only asked or ordered.
 #[must_use]
 pub fn is_note(entry: &MemoryEntry) -> bool {
-    match entry.role {
-        Role::User => !only_asks(&entry.content),
-        Role::Assistant => false,
-        Role::System => true,
+    match entry.kind {
+        MemoryKind::Added | MemoryKind::Goal => {
+            entry.role == Role::System || !only_asks(&entry.content)
+        }
+        MemoryKind::Answer | MemoryKind::Echo => false,
     }
 }
 
 /// Whether an entry is worth looking for: a note, or an answer that found something by itself.
 #[must_use]
 pub fn tells(entry: &MemoryEntry) -> bool {
-    is_note(entry) || entry.role == Role::Assistant && !entry.is_echo
+    is_note(entry) || entry.kind == MemoryKind::Answer
 }
 
 /// The notes that fit `query`, best first, and then what the twin answered before; each once. A query that
@@ -149,8 +150,7 @@ mod tests {
             role: Role::User,
             content: content.into(),
             ts: String::new(),
-            is_goal: false,
-            is_echo: false,
+            kind: MemoryKind::Added,
         }
     }
 
@@ -173,7 +173,11 @@ mod tests {
             let entry = entry(seq, content);
             MemoryEntry {
                 role: *role,
-                is_echo: *role == Role::Assistant,
+                kind: if *role == Role::Assistant {
+                    MemoryKind::Echo
+                } else {
+                    MemoryKind::Added
+                },
                 ..entry
             }
         });
@@ -223,6 +227,7 @@ mod tests {
         assert_eq!(recalled(&[(Role::Assistant, text)], "the backup"), [""; 0]);
         let answer = MemoryEntry {
             role: Role::Assistant,
+            kind: MemoryKind::Answer,
             ..entry(1, text)
         };
         assert_eq!(recall(vec![answer], "the backup", 5).len(), 1);

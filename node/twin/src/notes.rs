@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use pagi_model::{Kept, TextIndex};
-use pagi_store::MemoryEntry;
+use pagi_store::{MemoryEntry, MemoryKind};
 
 use crate::{error::TwinError, fits::number, lexical::term_set, memory, mind::Mind, planner};
 
@@ -66,7 +66,7 @@ impl Notes {
         for entry in mind.store().memories_after(twin_id, self.newest)? {
             self.newest = entry.seq;
             // What was only asked or ordered is no knowledge.
-            let tells = !entry.is_goal || planner::states(&entry.content);
+            let tells = entry.kind != MemoryKind::Goal || planner::states(&entry.content);
             if memory::is_note(&entry) && tells {
                 self.index.add(entry.seq, words(&entry.content));
                 self.unread.push_front((entry.seq, entry.content));

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use jiff::ZonedDateTime;
 use pagi_inference::{Broken, ChatModel, Question, attachments, tokens};
-use pagi_store::Role;
+use pagi_store::{MemoryKind, Role};
 use serde_json::{Value, json};
 use unicode_segmentation::UnicodeSegmentation;
 
@@ -72,7 +72,7 @@ impl Mind {
         entries.reverse();
         let exchanges = entries.array_windows().filter(|[asked, answer]| {
             let is_short = asked.content.len() + answer.content.len() <= MAX_EXCHANGE_BYTES;
-            asked.is_goal && answer.role == Role::Assistant && is_short
+            asked.kind == MemoryKind::Goal && answer.role == Role::Assistant && is_short
         });
         let messages =
             exchanges.flat_map(|[asked, answer]| [("user", asked), ("assistant", answer)]);

@@ -86,7 +86,7 @@ impl Mind {
     ) -> Result<(BuiltContext, Told), TwinError> {
         let adopted = self.inner.collective.playbook();
         let playbook = Playbook::from_document(adopted.state.settings()).unwrap_or_default();
-        let founding = adopted.state.founding_settings();
+        let founding = adopted.state.founding();
         let founding = Playbook::from_document(founding).unwrap_or_default();
         let mut tools = self.catalog(twin_id).await;
         let mut memories = match guest {
@@ -283,8 +283,7 @@ impl Mind {
         request: &InferRequest,
     ) -> Result<InferResponse, ModelError> {
         let founding = self.inner.collective.playbook();
-        let founding =
-            Playbook::from_document(founding.state.founding_settings()).unwrap_or_default();
+        let founding = Playbook::from_document(founding.state.founding()).unwrap_or_default();
         // A small model has its own instructions for calls, and further ones lead it astray.
         let system = match model.is_small() && !request.tools.is_empty() {
             true => String::new(),

@@ -14,7 +14,7 @@ use pagi_api::{
 use pagi_inference::{ModelError, Turn};
 use pagi_messages::{Event, EventType};
 use pagi_policy::Refusal;
-use pagi_store::{AuditRecord, Batch, TwinRecord};
+use pagi_store::{AuditRecord, Batch, MemoryKind, Role, TwinRecord};
 use serde_json::{Value, json};
 
 use crate::{
@@ -31,7 +31,7 @@ use crate::{
     },
     ports::{Adopted, SCHEDULE_GOAL},
     private::shown,
-    twins::{remember_answer, remember_goal},
+    twins::remember,
     usage::Cutoff,
 };
 
@@ -126,7 +126,7 @@ impl Trace {
                 if unkept || matches!(origin, Origin::Schedule | Origin::Visitor) {
                     batch
                 } else {
-                    remember_goal(batch, &twin.twin_id, &goal)
+                    remember(batch, MemoryKind::Goal, &twin.twin_id, Role::User, &goal)
                 }
             }
             Some(guest) => about(event_now(
@@ -535,7 +535,12 @@ impl Trace {
         }
         if self.leaves_marks() && !self.unkept && status != GoalStatus::Failed {
             let is_echo = self.only_repeats || status == GoalStatus::Refused;
-            let batch = remember_answer(Batch::new(), &twin_id, &output, is_echo);
+            let kind = if is_echo {
+                MemoryKind::Echo
+            } else {
+                MemoryKind::Answer
+            };
+            let batch = remember(Batch::new(), kind, &twin_id, Role::Assistant, &output);
             self.mind.store().write(batch).await?;
         }
         let interaction = Interaction {

@@ -8,7 +8,7 @@ use pagi_messages::{
     Did, Event, EventType,
     event::{from_unix_ms, rfc3339},
 };
-use pagi_store::{Batch, EmotionRecord, MemoryEntry, Role, TwinRecord};
+use pagi_store::{Batch, EmotionRecord, MemoryEntry, MemoryKind, Role, TwinRecord};
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
@@ -159,7 +159,13 @@ impl Mind {
                 entry.content.len()
             )));
         }
-        let batch = remember(Batch::new(), twin_id, role, &entry.content);
+        let batch = remember(
+            Batch::new(),
+            MemoryKind::Added,
+            twin_id,
+            role,
+            &entry.content,
+        );
         let outcome = self.store().write(batch).await?;
         self.read_notes_soon(twin_id);
         outcome
@@ -208,7 +214,8 @@ impl Mind {
     ) -> Result<Vec<Memory>, TwinError> {
         self.require(twin_id)?;
         // The goal that asks was itself remembered a moment ago: it is no finding.
-        let asks = |entry: &MemoryEntry| entry.is_goal && entry.content.contains(query);
+        let asks =
+            |entry: &MemoryEntry| entry.kind == MemoryKind::Goal && entry.content.contains(query);
         if !asks_for_all(query)
             && let Some(mut found) = self
                 .notes_like(twin_id, query, limit.saturating_mul(4))
@@ -227,7 +234,7 @@ impl Mind {
             entries.remove(0);
         }
         if asks_for_all(query) {
-            entries.retain(|entry| !entry.is_goal);
+            entries.retain(|entry| entry.kind != MemoryKind::Goal);
         }
         Ok(scored(memory::recall(entries, query, limit)))
     }
@@ -322,24 +329,16 @@ pub(crate) fn check_goal(goal: &str) -> Result<(), TwinError> {
 }
 
 /// Adds a memory entry and its event.
-pub(crate) fn remember(batch: Batch, twin_id: &str, role: Role, content: &str) -> Batch {
+pub(crate) fn remember(
+    batch: Batch,
+    kind: MemoryKind,
+    twin_id: &str,
+    role: Role,
+    content: &str,
+) -> Batch {
     batch
-        .memory(twin_id, role, content, now_text())
+        .memory_of_kind(kind, twin_id, role, content, now_text())
         .event(remembered(twin_id, role, content))
-}
-
-/// Adds a goal that the twin was given to its memory, and the event of that.
-pub(crate) fn remember_goal(batch: Batch, twin_id: &str, goal: &str) -> Batch {
-    batch
-        .goal_memory(twin_id, goal, now_text())
-        .event(remembered(twin_id, Role::User, goal))
-}
-
-/// Adds an answer to the twin's memory, and the event of that. An echo tells nothing new.
-pub(crate) fn remember_answer(batch: Batch, twin_id: &str, answer: &str, is_echo: bool) -> Batch {
-    batch
-        .answer_memory(twin_id, answer, is_echo, now_text())
-        .event(remembered(twin_id, Role::Assistant, answer))
 }
 
 fn remembered(twin_id: &str, role: Role, content: &str) -> Event {

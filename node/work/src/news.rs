@@ -1,4 +1,4 @@
-//! What happened to the own tasks that are open, for those who watch them.
+//! Updates on this node's open tasks, for their watchers.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -6,12 +6,12 @@ use pagi_api::work::{SwarmTask, TaskNews, TaskStatus, TaskStream};
 use pagi_task::TaskId;
 use tokio::sync::broadcast::{self, error::RecvError};
 
-/// News kept of one task, for those who come later. The oldest go first.
+/// Maximum number of updates kept per task for late watchers. The oldest are dropped first.
 const KEPT: usize = 64;
-/// News a slow watcher may fall behind.
+/// Maximum number of updates that a slow watcher may fall behind.
 const BEHIND: usize = 256;
 
-/// The news of the open tasks. They live as long as the process.
+/// The updates of the open tasks. They are kept in memory only.
 #[derive(Debug, Default)]
 pub(crate) struct Newsroom {
     tasks: BTreeMap<TaskId, Column>,
@@ -33,7 +33,7 @@ impl Default for Column {
 }
 
 impl Newsroom {
-    /// Tells of an open task. What only repeats the last word, or an offer that stands, is no news.
+    /// Publishes an update on an open task. Skips a repeat of the last update or of a standing offer.
     pub(crate) fn tell(&mut self, id: &TaskId, news: TaskNews) {
         let column = self.tasks.entry(id.clone()).or_default();
         let stale = match &news {
@@ -60,7 +60,7 @@ impl Newsroom {
         let _ = column.live.send(news);
     }
 
-    /// Tells how a task ended, to those who watch it now.
+    /// Sends a task's final result to its current watchers.
     pub(crate) fn end(&mut self, task: SwarmTask) {
         let Ok(id) = task.id.parse() else { return };
         if let Some(column) = self.tasks.remove(&id) {
@@ -84,7 +84,7 @@ impl Newsroom {
                 if let (TaskStatus::Assigned, Some(worker), false) =
                     (task.status, &task.worker, known)
                 {
-                    // It was assigned in an earlier life of the process.
+                    // It was assigned before the process restarted.
                     first.push_back(TaskNews::Assigned {
                         to: worker.clone(),
                         attempt: task.attempt,
@@ -148,6 +148,7 @@ mod tests {
             worker: None,
             output: None,
             reason: None,
+            failure: None,
         }
     }
 

@@ -1,8 +1,10 @@
 //! Tasks as the control API shows them. Pure.
 
-use pagi_api::work::{SwarmTask, TaskStatus, TaskWorker, WorkedTask};
+use pagi_api::work::{SwarmTask, TaskFailure, TaskStatus, TaskWorker, WorkedTask};
 use pagi_messages::event::{from_unix_ms, rfc3339};
-use pagi_task::{AskedRecord, Outcome, Phase, TaskKey, WorkState, WorkedRecord, Worker};
+use pagi_task::{
+    AskedRecord, FailReason, Outcome, Phase, TaskKey, WorkState, WorkedRecord, Worker,
+};
 use uuid::Uuid;
 
 fn time(ms: u64) -> String {
@@ -30,7 +32,7 @@ pub fn asked_ms(id: &str) -> Option<u64> {
     )
 }
 
-/// An own task.
+/// A task that this node asked for.
 #[must_use]
 pub fn asked(record: &AskedRecord) -> SwarmTask {
     let spec = &record.spec;
@@ -40,7 +42,7 @@ pub fn asked(record: &AskedRecord) -> SwarmTask {
         Phase::Done { worker, output } => {
             (TaskStatus::Done, Some(worker), Some(output.clone()), None)
         }
-        Phase::Failed { reason, .. } => (TaskStatus::Failed, None, None, Some(reason.to_string())),
+        Phase::Failed { reason, .. } => (TaskStatus::Failed, None, None, Some(reason)),
     };
     SwarmTask {
         id: spec.id.to_string(),
@@ -55,11 +57,17 @@ pub fn asked(record: &AskedRecord) -> SwarmTask {
         attempt: record.attempt,
         worker: by.map(worker),
         output,
-        reason,
+        reason: reason.map(ToString::to_string),
+        failure: reason.map(|reason| match reason {
+            FailReason::NoWorker => TaskFailure::NoWorker,
+            FailReason::Deadline => TaskFailure::Deadline,
+            FailReason::Attempts { .. } => TaskFailure::Attempts,
+            FailReason::Cancelled => TaskFailure::Cancelled,
+        }),
     }
 }
 
-/// Another's task.
+/// A task that this node works on for another node.
 #[must_use]
 pub fn worked(key: &TaskKey, record: &WorkedRecord) -> WorkedTask {
     let mut view = WorkedTask {

@@ -16,7 +16,7 @@ use pagi_messages::ArtifactStatus;
 use pagi_playbook::{DocumentError, parse_toml, toml_form::parse_toml_bytes};
 use serde_json::{Value, json};
 
-use self::plan::{CHANGED, Step, is_under_way, plan};
+use self::plan::{Origin, Step, is_under_way, plan};
 
 /// Kubernetes swaps a link to change the file, which is found most simply by reading it again.
 const READ_EVERY: Duration = Duration::from_secs(1);
@@ -156,7 +156,7 @@ async fn bring(node: &Node, wanted: &Value) -> Result<String, NotTaken> {
     for step in plan(wanted, &parse_toml(&present.toml)?, &artifacts)? {
         match step {
             Step::Revert(cid) => {
-                let body = json!({"cids": [cid], "reason": CHANGED});
+                let body = json!({"cids": [cid], "reason": Origin::Revert.critique()});
                 node.post::<Value>("/playbook/revert", &body).await?;
                 reverting.push(cid);
             }

@@ -1,7 +1,7 @@
-//! Receipts: the recipient's own word that a packed message is in store, or will never be taken.
+//! Receipts: the recipient's signed statement that a packed message is stored, or permanently refused.
 //!
-//! A node that only says it has the recipient cannot give one, for it takes the recipient's key. A
-//! receipt names the very bytes it is for.
+//! A node that merely claims to host the recipient cannot issue one, because that needs the recipient's key.
+//! A receipt identifies the exact bytes it is for.
 
 use pagi_messages::{
     Did, Domain, Signed, SignedError, SigningIdentity, Verified, cid_of, content::ContentError,
@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "status", rename_all = "snake_case")]
 pub enum Fate {
-    /// It is in store, now or from an earlier time.
+    /// The message is stored, now or from an earlier delivery.
     Stored,
-    /// It will never be taken.
+    /// The message is permanently refused.
     Refused {
         /// Why.
         reason: String,
@@ -32,13 +32,13 @@ pub struct Receipt {
 }
 
 impl Domain for Receipt {
-    const DOMAIN: &'static str = "didcomm-receipt/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::RECEIPT;
 }
 
-/// Why a receipt is not believed.
+/// Why a receipt is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum ReceiptError {
-    /// Somebody else gave it.
+    /// It is not signed by the recipient.
     #[error("the receipt is signed by {0} and not by the recipient")]
     Foreign(Did),
     /// It is for another message.
@@ -66,7 +66,8 @@ impl Receipt {
         Ok(Verified::sign(recipient, receipt)?.into_signed())
     }
 
-    /// What became of the packed message, by the word of `recipient`.
+    /// Verifies that `recipient` signed the receipt for this packed message, and returns what became of the
+    /// message.
     ///
     /// # Errors
     /// [`ReceiptError`].

@@ -1,4 +1,4 @@
-//! What nodes say to each other on the election topic.
+//! The messages of the election topic.
 
 use cid::Cid;
 use pagi_messages::{
@@ -11,9 +11,8 @@ use crate::certificate::{self, Certificate};
 
 /// A message of the election topic, signed by the node that sends it.
 ///
-/// Timestamps are milliseconds since the Unix epoch by the sender's clock. They also keep two
-/// sendings of the same thing apart, so that a gossip layer which drops exact copies lets repeats
-/// through.
+/// Timestamps are milliseconds since the Unix epoch by the sender's clock. They also make each retransmission
+/// unique, so that a gossip layer that drops exact duplicates lets it through.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum ElectionMessage {
@@ -24,7 +23,8 @@ pub enum ElectionMessage {
         /// Who may vote, in ascending order of DID, without repeats.
         #[serde(deserialize_with = "certificate::electorate_from")]
         electorate: Vec<Did>,
-        /// Whose votes it has, as bits by their places in the electorate: they need not be sent again.
+        /// The votes already received, as a bitmask indexed by position in the electorate. They need not be
+        /// resent.
         #[serde(default, skip_serializing_if = "is_nobody")]
         heard: u32,
         /// When this was sent.
@@ -34,7 +34,7 @@ pub enum ElectionMessage {
     Vote {
         /// The term.
         term: u64,
-        /// Whom it is for.
+        /// The candidate voted for.
         candidate: Did,
         /// [`electorate_digest`] of the electorate the candidate named.
         #[serde(with = "cid_text")]
@@ -50,18 +50,18 @@ pub enum ElectionMessage {
         timestamp: u64,
         /// Counts the heartbeats of this term.
         seq: u64,
-        /// Why the author is MO.
+        /// Proof that the author is MO.
         certificate: Certificate,
     },
-    /// The author is MO of this term and gives the office back.
+    /// The author is MO of this term and resigns.
     StepDown {
         /// The term.
         term: u64,
         /// When this was sent.
         timestamp: u64,
     },
-    /// The author is of the electorate and does not vote for `to`, because it has already voted in or
-    /// followed `term`. A hint: `to` may stand again above it.
+    /// The author is in the electorate but does not vote for `to`, because it has already voted in or
+    /// followed `term`. This is a hint that `to` may stand again in a higher term.
     Declined {
         /// The term the author is at.
         term: u64,
@@ -75,7 +75,7 @@ pub enum ElectionMessage {
     Ahead {
         /// The term the author is at.
         term: u64,
-        /// Whom this is meant for.
+        /// The MO that the hint is meant for.
         to: Did,
         /// When this was sent.
         timestamp: u64,
@@ -88,7 +88,7 @@ fn is_nobody(heard: &u32) -> bool {
 }
 
 impl ElectionMessage {
-    /// The term this message speaks of.
+    /// The term this message refers to.
     #[must_use]
     pub fn term(&self) -> u64 {
         match self {
@@ -101,8 +101,8 @@ impl ElectionMessage {
         }
     }
 
-    /// The one member this is sent to, where it can be reached; `None` is everybody. What an elector says
-    /// matters to the candidate alone: others see the votes in the certificate.
+    /// The member to send this to directly, if reachable; `None` means broadcast. Only the candidate needs an
+    /// elector's reply: other members see the votes in the certificate.
     #[must_use]
     pub fn recipient(&self) -> Option<&Did> {
         match self {
@@ -140,7 +140,7 @@ impl ElectionMessage {
 }
 
 impl Domain for ElectionMessage {
-    const DOMAIN: &'static str = "election/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::ELECTION;
 }
 
 /// The CID that stands for an electorate inside a vote: that of its DIDs' list as DAG-CBOR.

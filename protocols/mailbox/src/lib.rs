@@ -1,29 +1,29 @@
-//! Mail held for sleeping peers. Sans-IO: the machine decides, and its driver stores.
+//! Mail held for offline peers. Sans-IO: the machine decides, and its driver stores.
 //!
-//! A peer leases a box of a node by a signed [`Lease`], which is also how others learn where its mail
-//! goes. Sealed letters are put into the box and stay until the owner says it has them, or their time
-//! is up. Every decision is a [`Change`]: the driver makes it durable first and then gives it back to
-//! [`Mailroom::apply`], so the machine never knows more than the disk.
+//! A peer leases a box on a node with a signed [`Lease`], which also tells others where to send its mail.
+//! Encrypted letters stay in the box until the owner acknowledges them or they expire. Every decision is a
+//! [`Change`]: the driver persists it first and then passes it to [`Mailroom::apply`], so the in-memory state
+//! is never ahead of the disk.
 
 use std::collections::BTreeMap;
 
 use pagi_messages::{Did, Domain, Signed, Verified};
 use serde::{Deserialize, Serialize};
 
-/// What a mailroom holds at the most.
+/// The limits of a mailroom.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quota {
-    /// Boxes.
+    /// Maximum number of boxes.
     pub boxes: usize,
-    /// Boxes whose leases one node brought.
+    /// Maximum number of boxes whose leases were submitted by the same node.
     pub boxes_per_node: usize,
-    /// Letters in one box.
+    /// Maximum number of letters in one box.
     pub letters: usize,
-    /// Bytes in one box.
+    /// Maximum bytes in one box.
     pub box_bytes: usize,
-    /// Bytes in all boxes.
+    /// Maximum bytes in all boxes.
     pub all_bytes: usize,
-    /// Bytes of one letter.
+    /// Maximum size of one letter, in bytes.
     pub letter_bytes: usize,
     /// Longest lease, milliseconds.
     pub lease_ms: u64,
@@ -32,8 +32,8 @@ pub struct Quota {
 }
 
 impl Default for Quota {
-    /// 1,000 boxes, 125 of them by way of one node; 200 letters and 8 MiB in one, 128 MiB in all; 256 KiB a letter; leases of 60 days
-    /// and letters of thirty.
+    /// 1,000 boxes, 125 per submitting node; 200 letters and 8 MiB per box, 128 MiB in total; 256 KiB per
+    /// letter; leases last up to 60 days and letters 30 days.
     fn default() -> Self {
         Self {
             boxes: 1_000,
@@ -48,7 +48,7 @@ impl Default for Quota {
     }
 }
 
-/// The owner's word that a node may hold its mail.
+/// The owner's permission for a node to hold its mail.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Lease {
@@ -59,19 +59,19 @@ pub struct Lease {
 }
 
 impl Domain for Lease {
-    const DOMAIN: &'static str = "mail-lease/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::MAIL_LEASE;
 }
 
-/// A letter's place and size; what it says is with the driver.
+/// A letter's metadata. The driver stores its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Letter {
-    /// Its place in the box, from 1, never given twice while the box stands.
+    /// Its sequence number in the box, from 1. Never reused while the box exists.
     pub seq: u64,
-    /// What it is known by: the CID of its bytes.
+    /// Its id: the CID of its bytes.
     pub id: String,
     /// Its size.
     pub bytes: usize,
-    /// The node that brought it; `None` for letters stored before this was noted.
+    /// The node that submitted it; `None` for letters stored before this field existed.
     pub by: Option<Did>,
     /// When it arrived, milliseconds since the Unix epoch.
     pub at_ms: u64,
@@ -79,18 +79,18 @@ pub struct Letter {
     pub until_ms: u64,
 }
 
-/// What is to be made durable, and then applied.
+/// A change that the driver persists and then applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Nothing: it is so already.
+    /// No change is needed.
     Nothing,
     /// A box is leased, or leased for longer.
     Lease {
-        /// The owner's word.
+        /// The lease, signed by the owner.
         lease: Signed<Lease>,
-        /// The node that brought it.
+        /// The node that submitted the lease.
         by: Did,
-        /// Whose box is closed for it; there is nothing in that one.
+        /// The owner of an empty box that is closed to make room, if any.
         instead: Option<Did>,
     },
     /// A letter is put into a box.
@@ -104,19 +104,19 @@ pub enum Change {
     Remove {
         /// Whose box.
         owner: Did,
-        /// Their places.
+        /// The sequence numbers of the letters.
         seqs: Vec<u64>,
     },
-    /// A box is given up, with what is in it.
+    /// A box is closed and its letters are deleted.
     Close {
         /// Whose box.
         owner: Did,
-        /// The places of the letters in it.
+        /// The sequence numbers of the letters in it.
         seqs: Vec<u64>,
     },
 }
 
-/// Why a mailroom does not do what it is asked.
+/// Why a mailroom refuses a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The lease names another node.
@@ -134,10 +134,10 @@ pub enum Refusal {
     /// The letter is too large.
     #[error("a letter has at most {0} bytes")]
     TooLarge(usize),
-    /// The node that brings the letter has brought so many that the rest of the room is for others.
+    /// The submitting node has used up its share; the remaining space is reserved for other nodes.
     #[error("too many letters of this node wait here")]
     Share,
-    /// The box is full; there is room once its owner has been here.
+    /// The box is full until its owner collects letters.
     #[error("the box is full")]
     BoxFull,
     /// The mailroom is full.
@@ -146,7 +146,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Whether the same may be done at another time.
+    /// Whether the refusal is temporary, so that a retry may succeed.
     #[must_use]
     pub fn is_passing(&self) -> bool {
         matches!(
@@ -159,11 +159,11 @@ impl Refusal {
 #[derive(Clone, Debug)]
 struct Mailbox {
     lease: Signed<Lease>,
-    /// The node that brought the lease.
+    /// The node that submitted the lease.
     by: Did,
     letters: BTreeMap<u64, Letter>,
     bytes: usize,
-    /// The place of the next letter.
+    /// The sequence number of the next letter.
     next: u64,
 }
 
@@ -174,7 +174,7 @@ pub struct Mailroom {
     quota: Quota,
     boxes: BTreeMap<Did, Mailbox>,
     bytes: usize,
-    /// Of those, the bytes that each node brought.
+    /// The stored bytes, by submitting node.
     brought: BTreeMap<Did, usize>,
 }
 
@@ -191,9 +191,9 @@ impl Mailroom {
         }
     }
 
-    /// Leases the box of the lease's author, or makes its lease longer. `by` is the node that brought the
-    /// lease. Names for owners cost nothing, so when all boxes are taken, whoever brought most has to give
-    /// one up in which there is nothing.
+    /// Leases a box to the lease's author, or extends its lease. `by` is the node that submitted the lease.
+    /// Owner DIDs are free to create, so when all boxes are taken, the node that submitted the most leases
+    /// loses an empty box.
     ///
     /// # Errors
     /// [`Refusal`].
@@ -220,7 +220,7 @@ impl Mailroom {
         })
     }
 
-    /// Whose box has to go for one more that `by` brings, if one has to.
+    /// The owner whose box must be closed to make room for a new lease from `by`, if any.
     fn make_room(&self, by: &Did) -> Result<Option<Did>, Refusal> {
         let mut brought: BTreeMap<&Did, usize> = BTreeMap::new();
         for mailbox in self.boxes.values() {
@@ -241,9 +241,9 @@ impl Mailroom {
             .ok_or(Refusal::NoBoxes)
     }
 
-    /// Puts a letter of `bytes` bytes, known by `id`, into the box of `owner`. `by` is the node that brings
-    /// it. What a node brought may be as much as there is room left, in the box and in the mailroom, so
-    /// that nobody fills either alone.
+    /// Puts the letter `id` of `bytes` bytes into the box of `owner`. `by` is the submitting node. A node's
+    /// letters may take at most as much space as is still free, both in the box and in the mailroom, so that
+    /// no single node can fill either.
     ///
     /// # Errors
     /// [`Refusal`].
@@ -297,8 +297,8 @@ impl Mailroom {
         })
     }
 
-    /// The oldest letters in the box of `owner`, at most `limit` of them and `max_bytes` in all, but
-    /// one at least where there is one.
+    /// The oldest letters in the box of `owner`: at most `limit` letters and `max_bytes` in total, but at
+    /// least one if the box is not empty.
     #[must_use]
     pub fn waiting(&self, owner: &Did, limit: usize, max_bytes: usize, now_ms: u64) -> Vec<Letter> {
         let mut found: Vec<Letter> = Vec::new();
@@ -324,7 +324,7 @@ impl Mailroom {
         )
     }
 
-    /// The owner has the letters with these ids.
+    /// The change that removes the letters with these ids, which the owner has acknowledged.
     #[must_use]
     pub fn received(&self, owner: &Did, ids: &[String]) -> Change {
         let seqs: Vec<u64> = self
@@ -344,7 +344,7 @@ impl Mailroom {
         }
     }
 
-    /// What is over at `now_ms`: leases that ended, and letters nobody came for.
+    /// The changes that remove what has expired at `now_ms`: leases and uncollected letters.
     #[must_use]
     pub fn over(&self, now_ms: u64) -> Vec<Change> {
         let mut changes = Vec::new();
@@ -368,7 +368,7 @@ impl Mailroom {
         changes
     }
 
-    /// The lease of `owner`, while it holds.
+    /// The lease of `owner`, unless it has expired.
     #[must_use]
     pub fn lease_of(&self, owner: &Did, now_ms: u64) -> Option<&Signed<Lease>> {
         self.open_box(owner, now_ms).map(|mailbox| &mailbox.lease)
@@ -381,7 +381,7 @@ impl Mailroom {
         (self.boxes.len(), letters.sum(), self.bytes)
     }
 
-    /// Takes over a change that is durable now.
+    /// Applies a change that has been persisted.
     pub fn apply(&mut self, change: Change) {
         match change {
             Change::Nothing => {}

@@ -213,7 +213,7 @@ impl Coordination {
 }
 
 impl Domain for Coordination {
-    const DOMAIN: &'static str = "coordination/1";
+    const DOMAIN: &'static str = crate::wire::domain::COORDINATION;
 }
 
 #[cfg(test)]

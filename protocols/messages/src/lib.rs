@@ -11,9 +11,8 @@
 //! - [`artifact`]: what may become of an artifact, and why;
 //! - [`rotation`]: a key that takes the place of another;
 //! - [`order`]: stop and go on, for a swarm or a twin;
-//! - [`request`]: every private request from node to node;
 //! - [`notice`]: what a swarm should know and keep;
-//! - [`wire`]: topic names, protocol names and size limits.
+//! - [`wire`]: every topic, private request and signed body, and size limits.
 
 pub mod artifact;
 pub mod content;
@@ -23,7 +22,6 @@ pub mod event;
 pub mod notice;
 pub mod order;
 pub mod release;
-pub mod request;
 pub mod rotation;
 pub mod signed;
 pub mod wire;
@@ -39,6 +37,6 @@ pub use event::{Event, EventType};
 pub use notice::{Announcement, Notice};
 pub use order::{Action, Order, OrderRefused, Orders, Rank, Standing};
 pub use release::Release;
-pub use request::Request;
 pub use rotation::{Rotation, RotationError, RotationStatement};
 pub use signed::{Domain, Signed, SignedError, Verified, author_of};
+pub use wire::Request;

@@ -52,9 +52,3 @@ pub struct Announcement {
     /// Any number.
     pub nonce: u64,
 }
-
-/// The notice topic of `swarm`.
-#[must_use]
-pub fn notice_topic(swarm: &str) -> String {
-    format!("pagi-swarm-notices-v1/{swarm}")
-}

@@ -47,7 +47,7 @@ pub struct Order {
 }
 
 impl Domain for Order {
-    const DOMAIN: &'static str = "halt-order/1";
+    const DOMAIN: &'static str = crate::wire::domain::ORDER;
 }
 
 /// On what ground an author may give orders, the weaker first.

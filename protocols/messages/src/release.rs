@@ -22,5 +22,5 @@ pub struct Release {
 }
 
 impl Domain for Release {
-    const DOMAIN: &'static str = "release/1";
+    const DOMAIN: &'static str = crate::wire::domain::RELEASE;
 }

@@ -24,7 +24,7 @@ pub struct Rotation {
 }
 
 impl Domain for Rotation {
-    const DOMAIN: &'static str = "key-rotation/1";
+    const DOMAIN: &'static str = crate::wire::domain::KEY_ROTATION;
 }
 
 /// A rotation as it travels, not checked yet: see [`RotationStatement::verify`].

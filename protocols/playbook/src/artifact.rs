@@ -17,11 +17,11 @@ pub struct Artifact {
     /// The playbook head the twin started from.
     #[serde(with = "crate::link::one")]
     pub base: Cid,
-    /// What went well and what did not, in words that name no one.
+    /// What went well and what did not. Names no person.
     pub critique: String,
     /// The change it proposes.
     pub delta: Delta,
-    /// What the change rests on.
+    /// The evidence for the change.
     pub evidence: Evidence,
     /// Milliseconds since the Unix epoch.
     pub timestamp: u64,
@@ -30,10 +30,10 @@ pub struct Artifact {
 }
 
 impl Domain for Artifact {
-    const DOMAIN: &'static str = "artifact/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::ARTIFACT;
 }
 
-/// What a change rests on: the run it was learnt from, or what a person says of it.
+/// Evidence for a change: the run it was learnt from, or a person's note.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Evidence {
@@ -43,11 +43,11 @@ pub struct Evidence {
     pub steps: u32,
     /// The tools it called.
     pub tools: Vec<String>,
-    /// Measures of the run, which went without the change, by name.
+    /// Metrics of the run without the change, by name.
     pub before: BTreeMap<String, f64>,
-    /// The same measures with the change; empty where there are none.
+    /// The same metrics with the change; empty if there are none.
     pub after: BTreeMap<String, f64>,
-    /// What a person says it rests on.
+    /// A person's justification for the change.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub note: String,
 }

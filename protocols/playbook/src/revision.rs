@@ -35,7 +35,7 @@ pub enum GenesisError {
     /// The document is not a playbook.
     #[error(transparent)]
     Document(#[from] DocumentError),
-    /// The genesis has no block form.
+    /// The genesis cannot be encoded as a block.
     #[error(transparent)]
     Content(#[from] ContentError),
     /// The block is too large.
@@ -106,7 +106,7 @@ pub struct Merged {
     pub artifact: Cid,
     /// Who signed the artifact.
     pub author: Did,
-    /// What was merged of it.
+    /// The changes merged from the artifact.
     pub delta: Delta,
 }
 
@@ -114,7 +114,7 @@ pub struct Merged {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Revision {
-    /// What it follows, sorted and distinct: revisions, or the genesis alone.
+    /// Its parents, sorted and distinct: revisions, or the genesis alone.
     #[serde(with = "crate::link::list")]
     pub parents: Vec<Cid>,
     /// One more than the highest among its parents; the genesis has 0.
@@ -126,7 +126,7 @@ pub struct Revision {
     pub certificate: Option<Cid>,
     /// The artifacts it merged; none where it only joins forks.
     pub merged: Vec<Merged>,
-    /// The report of the evaluation that let them in.
+    /// The report of the evaluation that accepted the artifacts.
     #[serde(with = "crate::link::option")]
     pub evaluation: Option<Cid>,
     /// Milliseconds since the Unix epoch, by its author's clock.
@@ -134,5 +134,5 @@ pub struct Revision {
 }
 
 impl Domain for Revision {
-    const DOMAIN: &'static str = "revision/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::REVISION;
 }

@@ -2,24 +2,23 @@
 //!
 //! A state depends on which revisions it has seen, never on their order or number of arrivals:
 //!
-//! - cases and bullets only grow, by id; should two ever share an id, the smaller content stands;
-//! - an artifact counts once, by its CID, however many revisions merged it: of differing claims
-//!   about it, the one with the lowest stamp stands;
-//! - an author has one voice per entry, however many artifacts it signs: helpful where it found the
-//!   entry helpful more often than harmful, harmful the other way round, both where it is even;
-//! - what a reverted artifact counted and wrote does not count, and what it alone brought is gone
-//!   from the views; a revert is an artifact like any other, so it can be taken back in turn, and the
-//!   newest word stands;
-//! - settings are written in the order of their stamps, so the last writer by (term, lamport,
-//!   revision CID) stands; the genesis has (0, 0).
+//! - cases and bullets only grow, by id; should two ever share an id, the smaller content wins;
+//! - an artifact counts once, by its CID, however many revisions merged it; if they disagree about it, the
+//!   claim with the lowest stamp wins;
+//! - an author has one vote per entry, however many artifacts it signs: helpful if it found the entry helpful
+//!   more often than harmful, harmful in the opposite case, both on a tie;
+//! - a reverted artifact's counts and settings do not apply, and entries that only it added leave the views; a
+//!   revert is itself an artifact, so it can be reverted too, and the newest revert wins;
+//! - settings are written in the order of their stamps, so the last writer by (term, lamport, revision CID)
+//!   wins; the genesis has (0, 0).
 //!
-//! An artifact that this node *ignores* is merged like any other and counts as known, but the views leave
-//! out its texts and settings: so a node takes in a history that holds what its own gates would have
-//! refused, judges and merges as the others do, and lets no twin read it.
+//! An artifact that this node *ignores* is merged like any other and counts as known, but the views leave out
+//! its texts and settings. So a node can accept a history with content that its own gates would refuse, and
+//! validate and merge as other nodes do, without showing that content to any twin.
 //!
-//! Entries that harmed clearly more often than they helped are *retired*: they leave the views but
-//! stay in the history, and come back should the counts turn. Bullets that say the same in other words
-//! are shown as one, and the playbook is kept to its size by hiding what helped least.
+//! Entries that harmed clearly more often than they helped are *retired*: they leave the views but stay in the
+//! history, and come back if the counts improve. Bullets with the same meaning are shown as one. The playbook
+//! is kept within its size limit by hiding what helped least.
 
 use std::{
     cmp::Reverse,
@@ -58,13 +57,13 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Whether it harmed at least [`RETIRE_MARGIN`] times more often than it helped.
+    /// Whether the harmful count exceeds the helpful count by at least [`RETIRE_MARGIN`].
     #[must_use]
     pub fn is_retired(&self) -> bool {
         self.harmful >= self.helpful.saturating_add(RETIRE_MARGIN)
     }
 
-    /// What an author with these counts says: one voice, whatever the numbers.
+    /// Reduces an author's counts to one vote, however large they are.
     fn voice(self) -> Self {
         Self {
             helpful: u64::from(self.helpful > 0 && self.helpful >= self.harmful),
@@ -83,7 +82,7 @@ impl Tally {
         self == Self::default()
     }
 
-    /// Helpful less harmful.
+    /// Helpful minus harmful.
     #[must_use]
     pub fn score(&self) -> i64 {
         let signed = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
@@ -103,7 +102,7 @@ struct Stamp {
     setting: usize,
 }
 
-/// What stands of one artifact: the claim with the lowest stamp.
+/// The winning claim about one artifact: the one with the lowest stamp.
 #[derive(Clone, Debug, PartialEq)]
 struct Counted {
     stamp: Stamp,
@@ -113,7 +112,7 @@ struct Counted {
     may_return: bool,
 }
 
-/// What a set of revisions amounts to.
+/// The playbook that results from a set of revisions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct State {
     /// The genesis settings, without what is `learned`.
@@ -123,7 +122,7 @@ pub struct State {
     writes: BTreeMap<Stamp, (Cid, Setting)>,
     cases: BTreeMap<String, Arc<Case>>,
     bullets: BTreeMap<String, Arc<Bullet>>,
-    /// Bullets by what they say.
+    /// Bullet ids by meaning.
     meanings: BTreeMap<String, BTreeSet<String>>,
     /// Which artifacts brought a case or bullet.
     bearers: BTreeMap<String, BTreeSet<Cid>>,
@@ -135,9 +134,9 @@ pub struct State {
     voices: BTreeMap<String, BTreeMap<Did, Tally>>,
     tallies: BTreeMap<String, Tally>,
     applied: BTreeMap<Cid, Arc<Counted>>,
-    /// What is taken back, and the newest artifact that does it.
+    /// Maps each reverted artifact to the newest artifact that reverts it.
     reverted: BTreeMap<Cid, Cid>,
-    /// What is taken back for good, and the newest artifact that says so.
+    /// Maps each artifact that is reverted and may not be relearned to the newest artifact that bars it.
     barred: BTreeMap<Cid, Cid>,
     /// Artifacts that the views leave out.
     ignored: BTreeSet<Cid>,
@@ -191,14 +190,8 @@ impl State {
         Ok(state)
     }
 
-    /// The settings of the genesis, which nobody can change.
-    #[must_use]
-    pub fn founding_settings(&self) -> &Value {
-        &self.base
-    }
-
-    /// This state as it would be with `merged` on top of everything else: what a further artifact is
-    /// judged against while a revision is being put together.
+    /// This state with `merged` applied last. The next artifact is validated against it while a revision is
+    /// being assembled.
     #[must_use]
     pub fn preview(&self, merged: Vec<Merged>) -> Self {
         let mut preview = self.clone();
@@ -215,7 +208,7 @@ impl State {
         preview
     }
 
-    /// Takes in a revision that was not taken in before.
+    /// Applies a revision that was not applied before.
     pub(crate) fn absorb(&mut self, cid: Cid, revision: &Revision) {
         self.cached = Cached::default();
         let mut rebuild = false;
@@ -269,7 +262,7 @@ impl State {
         }
     }
 
-    /// Works out anew what depends on which claims stand and which artifacts are reverted.
+    /// Recomputes everything that depends on which claims win and which artifacts are reverted.
     fn refold(&mut self) {
         self.take_back();
         self.voices.clear();
@@ -295,8 +288,8 @@ impl State {
         }
     }
 
-    /// Finds which artifacts are reverted, and by which. The newest word is heard first: a revert that was
-    /// itself taken back by then takes nothing back.
+    /// Finds which artifacts are reverted, and by which. Reverts are processed newest first; one that has
+    /// itself been reverted by then has no effect.
     fn take_back(&mut self) {
         let all = self.applied.iter();
         let mut reverts: Vec<_> = all.filter(|(_, one)| !one.revert.is_empty()).collect();
@@ -355,12 +348,12 @@ impl State {
             .insert(bullet.id.clone(), Arc::new(bullet.clone()));
     }
 
-    /// Counts an artifact, or puts a claim with a lower stamp in the place of the standing one.
-    /// Returns whether everything must be worked out anew.
+    /// Counts an artifact, or replaces its current claim with one that has a lower stamp. Returns whether
+    /// everything must be recomputed.
     fn count(&mut self, artifact: Cid, counted: Counted) -> bool {
         let standing = self.applied.get(&artifact);
         if standing.is_some_and(|standing| standing.stamp <= counted.stamp) {
-            // Should it write settings, they have to be told from a reverted artifact's.
+            // If the artifact is reverted, recompute so that its settings are not applied.
             return self.reverted.contains_key(&artifact);
         }
         let anew = standing.is_some()
@@ -387,19 +380,19 @@ impl State {
         self.write_settings();
     }
 
-    /// Whether all that brought this case or bullet is reverted or ignored.
+    /// Whether every artifact that added this case or bullet is reverted or ignored.
     fn is_hidden(&self, id: &str) -> bool {
         let gone = |one: &Cid| self.reverted.contains_key(one) || self.ignored.contains(one);
         let bearers = self.bearers.get(id);
         bearers.is_some_and(|all| all.iter().all(gone)) && !self.founded.contains(id)
     }
 
-    /// Puts one more artifact on top of everything else, in place: what [`preview`](Self::preview) shows
-    /// of a whole list, for artifacts that are judged one after the other.
+    /// Applies one more artifact last, in place. Like [`preview`](Self::preview), but for artifacts that are
+    /// validated one at a time.
     pub fn put_on_top(&mut self, merged: Merged) {
         let revision = Revision {
             parents: Vec::new(),
-            // Each one is written after those before it, and below what a preview puts on top.
+            // Order it after the artifacts applied so far, but before any that a preview adds.
             lamport: u64::try_from(self.applied.len()).unwrap_or(u64::MAX),
             term: u64::MAX,
             certificate: None,

@@ -1,4 +1,4 @@
-//! What nodes say to each other about tasks.
+//! The messages of the task protocol.
 
 use pagi_messages::{Did, Domain};
 use serde::{Deserialize, Serialize};
@@ -18,13 +18,13 @@ pub enum Verdict {
     Accepted,
     /// The failure was noted; another worker is sought.
     Noted,
-    /// A later attempt took its place, or the task is over.
+    /// A later attempt replaced this one, or the task is over.
     Superseded,
     /// The asker does not know the task.
     Unknown,
-    /// The asker took the task back.
+    /// The asker cancelled the task.
     Cancelled,
-    /// The asker was not heard of in time.
+    /// The asker did not respond in time.
     Expired,
 }
 
@@ -45,21 +45,21 @@ impl Verdict {
 
 /// A message about a task, signed by the node that sends it.
 ///
-/// Timestamps are milliseconds since the Unix epoch by the sender's clock; they keep two sendings of
-/// the same thing apart. All but [`Broadcast`](Self::Broadcast) go to one node alone, and name it or
-/// come from the asker to the node they name.
+/// Timestamps are milliseconds since the Unix epoch by the sender's clock; they make each retransmission
+/// unique. Every message except [`Broadcast`](Self::Broadcast) goes to a single node and names that node,
+/// either as the task's asker or as its worker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum TaskMessage {
-    /// The author asks for offers. To everyone.
+    /// The author asks for offers. Sent to everyone.
     Broadcast {
         /// The task's id; with the author, its key.
         id: TaskId,
         /// The twin that asks.
         twin: Did,
-        /// What everyone may know of the goal.
+        /// A public summary of the goal.
         summary: String,
-        /// Words of the goal that everyone may know.
+        /// Public keywords of the goal.
         keywords: Vec<String>,
         /// Capabilities that a worker must have.
         needs: Vec<String>,
@@ -68,7 +68,7 @@ pub enum TaskMessage {
         /// When this was sent.
         timestamp: u64,
     },
-    /// The author would do it. To the asker.
+    /// The author offers to do the task. Sent to the asker.
     Offer {
         /// The task.
         task: TaskKey,
@@ -81,7 +81,7 @@ pub enum TaskMessage {
         /// When this was sent.
         timestamp: u64,
     },
-    /// The worker shall do it. From the asker to the worker.
+    /// Assigns the task. Sent by the asker to the worker.
     Assign {
         /// The task's id.
         id: TaskId,
@@ -100,7 +100,7 @@ pub enum TaskMessage {
         /// When this was sent.
         timestamp: u64,
     },
-    /// The author will not do it after all. To the asker.
+    /// The author declines an assignment. Sent to the asker.
     Decline {
         /// The task.
         task: TaskKey,
@@ -111,20 +111,20 @@ pub enum TaskMessage {
         /// When this was sent.
         timestamp: u64,
     },
-    /// The author is alive and at it. To the asker.
+    /// The author is alive and still working. Sent to the asker.
     Progress {
         /// The task.
         task: TaskKey,
         /// The attempt.
         attempt: u32,
-        /// How far it is, in percent.
+        /// Progress in percent.
         percent: u8,
-        /// What it does; may be empty.
+        /// What the worker is doing; may be empty.
         note: String,
         /// When this was sent.
         timestamp: u64,
     },
-    /// How the author's attempt ended. To the asker, until it is acknowledged.
+    /// How the author's attempt ended. Resent to the asker until it is acknowledged.
     Result {
         /// The task.
         task: TaskKey,
@@ -219,5 +219,5 @@ impl TaskMessage {
 }
 
 impl Domain for TaskMessage {
-    const DOMAIN: &'static str = "task/1";
+    const DOMAIN: &'static str = pagi_messages::wire::domain::TASK;
 }

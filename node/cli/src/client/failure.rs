@@ -82,20 +82,8 @@ pub(super) fn from_problem(problem: &Problem) -> CliError {
     } else {
         &problem.detail
     };
-    let mut cause = detail.clone();
-    for violation in &problem.violations {
-        if detail.contains(&violation.message) {
-            continue;
-        }
-        let place = if violation.path.is_empty() {
-            "the whole"
-        } else {
-            &violation.path
-        };
-        cause.push_str(&format!("; {place}: {}", violation.message));
-    }
     // A proxy in between has no codes and next steps of ours.
-    let mut failure = CliError::from_status(problem.status, cause);
+    let mut failure = CliError::from_status(problem.status, detail.clone());
     if !problem.next.is_empty() {
         failure.problem = Some(problem.code);
         failure.next.clone_from(&problem.next);

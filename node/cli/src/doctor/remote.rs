@@ -64,7 +64,7 @@ pub(super) async fn checks(client: &Client) -> Vec<Check> {
             "check its server, and call it again",
         ))
     }));
-    checks.push(inference(&node.inference).await);
+    checks.push(inference(&node.inference, node.inference_url.as_deref()).await);
     if let Ok(models) = get(client, "/models").await {
         checks.extend(lenders(&models));
     }
@@ -264,9 +264,9 @@ fn lenders(models: &ModelsView) -> Option<Check> {
     }
 }
 
-async fn inference(text: &str) -> Check {
+async fn inference(text: &str, url: Option<&str>) -> Check {
     const NAME: &str = "inference";
-    let Some((host, port)) = server(text) else {
+    let Some((host, port)) = url.and_then(server) else {
         return Check::ok(NAME, text);
     };
     let connected = timeout(CONNECT, TcpStream::connect((host.as_str(), port))).await;
@@ -288,10 +288,8 @@ async fn inference(text: &str) -> Check {
     }
 }
 
-/// Host and port of the first URL in `text`.
-fn server(text: &str) -> Option<(String, u16)> {
-    let is_edge = |c: char| c.is_whitespace() || matches!(c, '(' | ')' | ',' | '`');
-    let url = text.split(is_edge).find(|word| word.contains("://"))?;
+/// Host and port of a URL.
+fn server(url: &str) -> Option<(String, u16)> {
     let uri: hyper::Uri = url.parse().ok()?;
     let port = uri.port_u16().or(match uri.scheme_str()? {
         "http" => Some(80),
@@ -314,30 +312,26 @@ mod tests {
     }
 
     #[test]
-    fn the_model_server_is_read_from_the_text() {
+    fn the_model_server_is_read_from_its_url() {
         let host = |text: &str| server(text).map(|(host, port)| format!("{host} {port}"));
-        assert_eq!(host("planner"), None);
+        assert_eq!(host("http://127.0.0.1:8080/v1").unwrap(), "127.0.0.1 8080");
         assert_eq!(
-            host("llama at http://127.0.0.1:8080/v1").unwrap(),
-            "127.0.0.1 8080"
-        );
-        assert_eq!(
-            host("m (https://api.example.org/v1)").unwrap(),
+            host("https://api.example.org/v1").unwrap(),
             "api.example.org 443"
         );
-        assert_eq!(host("m, http://[::1]:1/").unwrap(), "::1 1");
+        assert_eq!(host("http://[::1]:1/").unwrap(), "::1 1");
     }
 
     #[tokio::test]
     async fn a_model_server_that_is_down_is_told() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("m at http://{}/v1", listener.local_addr().unwrap());
-        assert_eq!(inference(&url).await.status, Verdict::Ok);
+        let url = format!("http://{}/v1", listener.local_addr().unwrap());
+        assert_eq!(inference("m", Some(&url)).await.status, Verdict::Ok);
         drop(listener);
-        let down = inference(&url).await;
+        let down = inference("m", Some(&url)).await;
         assert_eq!(down.status, Verdict::Warn);
         assert!(down.fix.is_some());
-        assert_eq!(inference("planner").await.status, Verdict::Ok);
+        assert_eq!(inference("planner", None).await.status, Verdict::Ok);
     }
 
     #[test]

@@ -71,7 +71,7 @@ impl Board {
         authority: Authority,
     ) -> Self {
         Self {
-            topic: pagi_messages::notice::notice_topic(&swarm_name),
+            topic: pagi_messages::wire::notice_topic(&swarm_name),
             swarm,
             hive,
             mind,

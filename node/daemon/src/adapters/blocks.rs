@@ -14,7 +14,10 @@ use futures::{
     future::{BoxFuture, select_ok},
     stream::FuturesUnordered,
 };
-use pagi_messages::{Request, request::wanted_block, wire::MAX_BLOCK_BYTES};
+use pagi_messages::{
+    Request,
+    wire::{MAX_BLOCK_BYTES, wanted_block},
+};
 use pagi_swarm::{InboundRequest, Swarm, SwarmError};
 
 /// Nodes asked at the same time.

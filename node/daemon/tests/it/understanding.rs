@@ -119,7 +119,17 @@ async fn a_note_is_found_in_other_words_than_it_was_told_in() {
     ] {
         node.ask(&twin, note).await;
     }
+    // What a program adds is a note too, whatever its role.
+    for (role, content) in [
+        ("assistant", "We first met on the third of March."),
+        ("system", "The boiler was serviced in October."),
+    ] {
+        let entry = json!({"role": role, "content": content});
+        node.post(&format!("/memory/{twin}"), entry).await;
+    }
     for (question, expected) in [
+        ("When did we first meet?", "third of March"),
+        ("When was my heating last checked?", "October"),
         ("When is my medical appointment?", "14th"),
         ("How does Lena like her drink?", "no sugar"),
         ("On which day is the rubbish collected?", "Wednesdays"),

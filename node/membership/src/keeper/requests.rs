@@ -1,4 +1,4 @@
-//! What other gates ask, answer and pass on.
+//! Handles requests, answers and gossip from other gates.
 
 use cid::Cid;
 use pagi_api::now_ms;
@@ -15,7 +15,8 @@ use tokio::sync::mpsc;
 
 use super::{ANSWER_TIME, Command, GateError, Keeper, MAX_PAGES, MAX_UNKNOWN, WHO_IS_MS};
 
-/// Admittances of one proof that may not count: members differ over whose word on a use is the first.
+/// Maximum number of rejected admittances tolerated in one proof. Members can disagree on which admittance for a
+/// use of an invitation came first.
 const MAX_IDLE: usize = 3;
 
 impl Keeper {
@@ -40,7 +41,7 @@ impl Keeper {
                 );
                 Answer::NoGate
             }
-            // It heard why, and has to begin again.
+            // The peer was just refused and has to reconnect.
             Ask::Hello { .. } if self.pending.is_leaving(&did, now_ms()) => return Ok(()),
             Ask::Hello {
                 swarm,
@@ -77,7 +78,7 @@ impl Keeper {
             },
         };
         let refused = match &answer {
-            Answer::Refused { reason } => Some(reason.clone()),
+            Answer::Refused { reason, .. } => Some(reason.clone()),
             _ => None,
         };
         reply.send(to_dag_cbor(&answer)?);
@@ -96,6 +97,7 @@ impl Keeper {
     ) -> Result<Answer, GateError> {
         let refused = |reason: Refusal| Answer::Refused {
             reason: reason.to_string(),
+            remedy: (&reason).into(),
         };
         if self.facts.block().is_none_or(|block| *block.id() != swarm) {
             return Ok(refused(Refusal::WrongSwarm(swarm)));
@@ -131,10 +133,10 @@ impl Keeper {
                 }
                 self.acquainted(&did);
             }
-            Answer::Refused { reason } => {
+            Answer::Refused { reason, remedy } => {
                 let reason = wire::cut(&reason);
                 tracing::warn!(%did, reason, "this node was not let in");
-                self.refused_by.note(&did, &reason, now_ms());
+                self.refused_by.note_with(&did, &reason, remedy, now_ms());
             }
             Answer::NoGate if !self.members.borrow().has(&did) => {
                 self.send_away(&did, &Refusal::NotInvited.to_string(), false)
@@ -145,8 +147,8 @@ impl Keeper {
         Ok(())
     }
 
-    /// Admittances that lead from a founder to a node, each resting on the one before. Strangers show them
-    /// too: where some do not count, the rest is not looked at.
+    /// Processes a chain of admittances from a founder to a node, each based on the previous one. Non-members
+    /// send such chains too, so the rest is skipped after a few rejected ones.
     pub(super) async fn hear_proof(
         &mut self,
         proof: Vec<Signed<Admittance>>,
@@ -162,7 +164,7 @@ impl Keeper {
         Ok(())
     }
 
-    /// Takes a notice in; the reason where it does not count.
+    /// Processes a notice. Returns the reason if it is rejected.
     pub(super) async fn take(&mut self, notice: Notice) -> Result<Option<Refusal>, GateError> {
         if self.book.has(&notice.id()?) {
             return Ok(None);
@@ -199,7 +201,7 @@ impl Keeper {
         };
         match self.take(notice).await? {
             None => message.verdict.accept(),
-            // No honest node writes these. One that knew of the admission already passes them on.
+            // No honest node writes these. But a node that already knew of the admission forwards them.
             Some(Refusal::Signature(_) | Refusal::NotHeld)
                 if message.forwarder == message.author_peer =>
             {

@@ -9,7 +9,8 @@ use crate::{
     error::StoreError,
     messages::{self, InboxMessage, MessageFate, OutboxMessage},
     model::{
-        ArtifactRecord, AuditRecord, EmotionRecord, MemoryEntry, Role, ToolRecord, TwinRecord,
+        ArtifactRecord, AuditRecord, EmotionRecord, MemoryEntry, MemoryKind, Role, ToolRecord,
+        TwinRecord,
     },
     synced::LogOp,
     tables::{
@@ -324,8 +325,7 @@ fn prepare_memory(entry: MemoryEntry) -> Result<PreparedOp, StoreError> {
         role: entry.role,
         content: entry.content.clone(),
         ts: entry.ts.clone(),
-        is_goal: entry.is_goal,
-        is_echo: entry.is_echo,
+        kind: entry.kind,
     };
     let bytes = MEMORY.json(&stored)?;
     Ok(PreparedOp::Memory { entry, bytes })
@@ -356,10 +356,8 @@ pub(crate) struct StoredMemory {
     pub(crate) role: Role,
     pub(crate) content: String,
     pub(crate) ts: String,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_goal: bool,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_echo: bool,
+    #[serde(default)]
+    pub(crate) kind: MemoryKind,
 }
 
 /// What became of an artifact, and why.

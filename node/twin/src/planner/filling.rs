@@ -185,7 +185,7 @@ pub fn told(tool: &ToolInfo, slots: &Slots, goal: &str) -> Told {
 pub fn told_by_user(tool: &ToolInfo) -> Map<String, Value> {
     let properties = tool.parameters.get("properties").and_then(Value::as_object);
     let mut told = properties.cloned().unwrap_or_default();
-    told.retain(|name, property| !is_twin_id(name) && !is_own_did(name, property));
+    told.retain(|name, _| !is_twin_id(name) && !is_own_did(tool, name));
     told
 }
 
@@ -194,19 +194,16 @@ fn is_twin_id(name: &str) -> bool {
 }
 
 /// Whether a parameter takes the DID of the twin that calls: none needs to tell its own.
-fn is_own_did(name: &str, property: &Value) -> bool {
-    let description = property.get("description").and_then(Value::as_str);
-    name == "did" && description.is_some_and(|text| text.contains("own DID"))
+fn is_own_did(tool: &ToolInfo, parameter: &str) -> bool {
+    tool.name == "didcomm_get_inbox" && parameter == "did"
 }
 
 /// Adds the `did` of the twin that calls `tool` to `parameters`, where the tool needs it and they lack it.
 pub fn with_own_did(tool: &ToolInfo, parameters: &mut Value, did: &str) {
     let needed = tool.parameters.get("required").and_then(Value::as_array);
-    let property = tool.parameters.pointer("/properties/did");
-    let own = property.is_some_and(|property| is_own_did("did", property));
     if let Some(parameters) = parameters.as_object_mut()
         && needed.is_some_and(|needed| needed.iter().any(|name| name == "did"))
-        && own
+        && is_own_did(tool, "did")
     {
         parameters.entry("did").or_insert_with(|| json!(did));
     }
@@ -443,7 +440,7 @@ mod tests {
     #[test]
     fn a_twin_fills_in_its_own_did() {
         let tool = ToolInfo {
-            name: "get_inbox".into(),
+            name: "didcomm_get_inbox".into(),
             description: "Gets the messages of a twin".into(),
             parameters: json!({"type": "object", "required": ["did"],
                 "properties": {"did": {"type": "string", "description": "the twin's own DID"}}}),

@@ -4,7 +4,7 @@ use pagi_api::{
     goal::{BuildContext, InferRequest},
     twins::{ActRequest, AppendMemory, CreateTwin, SetEmotion},
 };
-use pagi_store::{Batch, Role};
+use pagi_store::{Batch, MemoryKind, Role};
 use pagi_twin::TwinError;
 use serde_json::json;
 
@@ -105,7 +105,13 @@ async fn a_note_is_found_behind_thousands_of_goals_and_answers() {
     for _ in 0..2_600 {
         batch = batch
             .memory(&twin, Role::User, "When does the backup run?", now)
-            .answer_memory(&twin, "memories:\n- it runs", true, now);
+            .memory_of_kind(
+                MemoryKind::Echo,
+                &twin,
+                Role::Assistant,
+                "memories:\n- it runs",
+                now,
+            );
     }
     rig.store.write(batch).await.unwrap();
     let found = rig.mind.recall(&twin, "When does the backup run", 5).await;

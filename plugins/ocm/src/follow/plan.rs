@@ -1,6 +1,6 @@
 //! What brings a node to a playbook, and takes back what earlier ones brought. Pure.
 //!
-//! The node's own list of artifacts is the only state: ours are known by their critique.
+//! The node's own list of artifacts is the only state: ours are known by a tag at the end of their critique.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +10,38 @@ use pagi_playbook::{DocumentError, document::delta_between};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-/// Begins the critique of an artifact with a file's settings; their digest follows.
-const SETTINGS: &str = "Settings from the cluster's ConfigMap ";
-/// The critique of an artifact with one lesson. Each has its own, so that it can be taken back alone.
-const LESSON: &str = "A lesson from the cluster's ConfigMap";
-/// The critique of a revert.
-pub const CHANGED: &str = "The cluster's ConfigMap changed";
+/// Why this bridge made an artifact.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Origin<'a> {
+    /// For the settings of a file, which have this digest.
+    Settings(&'a str),
+    /// For one lesson. Each has its own artifact, so that it can be taken back alone.
+    Lesson,
+    /// To revert an earlier one.
+    Revert,
+}
+
+impl<'a> Origin<'a> {
+    /// The critique of such an artifact: words for people, then the tag.
+    pub fn critique(self) -> String {
+        match self {
+            Self::Settings(digest) => {
+                format!("Settings from the cluster's ConfigMap #ocm/settings/{digest}")
+            }
+            Self::Lesson => "A lesson from the cluster's ConfigMap #ocm/lesson".to_owned(),
+            Self::Revert => "The cluster's ConfigMap changed #ocm/revert".to_owned(),
+        }
+    }
+
+    /// `None` for an artifact that this bridge did not make.
+    fn of(artifact: &'a ArtifactView) -> Option<Self> {
+        match artifact.critique.rsplit_once("#ocm/")?.1 {
+            "lesson" => Some(Self::Lesson),
+            "revert" => Some(Self::Revert),
+            tag => tag.strip_prefix("settings/").map(Self::Settings),
+        }
+    }
+}
 
 /// One request to the node.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,9 +56,7 @@ pub enum Step {
 
 /// Whether an artifact is ours and still to be judged. No plan holds until it is.
 pub fn is_under_way(artifact: &ArtifactView) -> bool {
-    let begins = |words: &str| artifact.critique.starts_with(words);
-    let ours = [SETTINGS, LESSON, CHANGED].into_iter().any(begins);
-    ours && artifact.status == ArtifactStatus::Pending
+    Origin::of(artifact).is_some() && artifact.status == ArtifactStatus::Pending
 }
 
 /// The id of the one lesson in a delta.
@@ -61,25 +85,26 @@ pub fn plan(
     let mut settings = wanted.as_object().cloned().unwrap_or_default();
     settings.retain(|key, _| key != "learned");
     let digest = Sha256::digest(json!(settings).to_string());
-    let critique = format!("{SETTINGS}{:.12}", hex::encode(digest));
+    let digest = hex::encode(&digest[..6]);
+    let origin = Origin::Settings(&digest);
     let merged = || (artifacts.iter()).filter(|one| one.status == ArtifactStatus::Merged);
 
     // An import only adds and overwrites, so the last file's settings have to go first.
-    let standing = merged().filter(|one| one.critique.starts_with(SETTINGS));
+    let standing = merged().filter(|one| matches!(Origin::of(one), Some(Origin::Settings(_))));
     let (same, others): (Vec<_>, Vec<_>) = standing
         .filter(|one| one.reverted.is_none())
-        .partition(|one| one.critique == critique);
+        .partition(|one| Origin::of(one) == Some(origin));
     let revert = |cid: &String| Step::Revert(cid.clone());
     let mut steps: Vec<Step> = others.iter().map(|one| revert(&one.cid)).collect();
     if same.is_empty() && !settings.is_empty() {
-        let parameters = json!({"critique": critique, "updated_playbook": settings});
+        let parameters = json!({"critique": origin.critique(), "updated_playbook": settings});
         steps.push(Step::Settings(parameters));
     }
 
     let all = lessons(&json!({}), wanted)?;
     let wanted_ids: BTreeSet<_> = all.iter().map(lesson_id).collect();
     let mut offered = BTreeSet::new();
-    for artifact in merged().filter(|one| one.critique == LESSON) {
+    for artifact in merged().filter(|one| Origin::of(one) == Some(Origin::Lesson)) {
         let id = lesson_id(&artifact.delta);
         offered.insert(id);
         match (&artifact.reverted, wanted_ids.contains(&id)) {
@@ -91,7 +116,8 @@ pub fn plan(
     }
     let lacking = lessons(present, wanted)?.into_iter();
     let new = lacking.filter(|delta| !offered.contains(&lesson_id(delta)));
-    steps.extend(new.map(|delta| Step::Lesson(json!({"critique": LESSON, "delta": delta}))));
+    let critique = Origin::Lesson.critique();
+    steps.extend(new.map(|delta| Step::Lesson(json!({"critique": critique, "delta": delta}))));
     Ok(steps)
 }
 

@@ -295,6 +295,7 @@ pub fn answer_seeds() -> Vec<Vec<u8>> {
         },
         Answer::Refused {
             reason: "not today".into(),
+            remedy: wire::Remedy::SetClock,
         },
         Answer::Notices { notices, total: 2 },
         Answer::Proof {

@@ -2,7 +2,7 @@
 
 use pagi_api::models::{ModelFailure, Part};
 use pagi_lending::wire::{Ask, Batch};
-use pagi_messages::{cid_of, request::wanted_block};
+use pagi_messages::{cid_of, wire::wanted_block};
 use pagi_swarm::{read_frame, reread_bitswap, write_frame};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;

@@ -36,6 +36,7 @@ impl PagiNode {
                 .count(),
             bootstrap: self.bootstrap.clone(),
             inference: self.mind.engine().to_string(),
+            inference_url: self.mind.engine().server_url().map(str::to_owned),
             keys: if self.mind.keys().is_encrypted() {
                 "encrypted"
             } else {

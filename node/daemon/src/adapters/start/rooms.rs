@@ -110,7 +110,7 @@ impl<'a> Base<'a> {
             election: wire::election_topic(name),
             work: wire::work_topic(name),
         };
-        let admission = pagi_membership::topic(name);
+        let admission = pagi_messages::wire::admission_topic(name);
         for topic in [
             &topics.coordination,
             &topics.election,
