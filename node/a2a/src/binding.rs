@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 /// The path of a card below an agent's address (section 8.2).
 pub const CARD_PATH: &str = ".well-known/agent-card.json";
 
-/// One operation, whichever binding brought it.
+/// One operation, independent of the binding it arrived by.
 #[derive(Debug, PartialEq)]
 pub struct Operation {
     /// The twin that the path or the `tenant` names.
@@ -19,7 +19,7 @@ pub struct Operation {
     pub params: Map<String, Value>,
 }
 
-/// What an operation gives.
+/// The result of an operation.
 pub enum Reply {
     /// One object.
     One(Value),
@@ -32,7 +32,7 @@ pub enum Reply {
 pub enum Binding {
     /// In a JSON-RPC response with this id.
     JsonRpc(Value),
-    /// As it is.
+    /// As a plain HTTP+JSON body.
     Rest,
 }
 
@@ -74,7 +74,8 @@ pub fn read(request: &A2aRequest) -> (Binding, Result<Operation, A2AError>) {
 
 type Call = (String, Map<String, Value>);
 
-/// ProtoJSON also allows the names of the protocol buffers, such as `task_id`; a2a-lf would skip them silently.
+/// Renames keys to camelCase. ProtoJSON also allows protobuf names such as `task_id`, which a2a-lf
+/// would silently ignore.
 fn camel_case(members: Map<String, Value>) -> Map<String, Value> {
     fn inner(value: Value) -> Value {
         match value {
@@ -84,7 +85,7 @@ fn camel_case(members: Map<String, Value>) -> Map<String, Value> {
         }
     }
     let renamed = members.into_iter().map(|(name, value)| {
-        // These hold the client's own names.
+        // The keys inside these fields are the client's own, and stay unchanged.
         if name == "metadata" || name == "data" {
             return (name, value);
         }

@@ -74,14 +74,14 @@ fn without_empty(value: &Value) -> Option<Value> {
     (![json!([]), json!({}), json!(""), Value::Null].contains(&left)).then_some(left)
 }
 
-/// What the signatures of a card say.
+/// The result of verifying a card's signatures.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Signer {
-    /// It has none by a `did:key`; other keys are not fetched.
+    /// The card has no signature by a `did:key`; other keys are not fetched.
     Unknown,
-    /// This key signed it as it is.
+    /// The card has a valid signature by this key.
     Key(Did),
-    /// It names this key, and was changed or never signed by it.
+    /// The card names this key, but was changed or never signed by it.
     Forged(Did),
 }
 

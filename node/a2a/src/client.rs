@@ -23,37 +23,37 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_CARD_BYTES: usize = 1 << 20;
 const MAX_ANSWER_BYTES: usize = 16 << 20;
 const MAX_POLL_PAUSE: Duration = Duration::from_secs(2);
-/// Polls in a row that may fail before the task is given up.
+/// Maximum consecutive failed polls before the task is abandoned.
 const MAX_POLL_FAILURES: u32 = 10;
 
 /// Why an agent cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// It was not reached.
+    /// The agent could not be reached.
     #[error(transparent)]
     Web(#[from] WebError),
-    /// It wants a token, and none was given.
+    /// The agent requires a token, and none was given.
     #[error("it wants a token, and none was given (HTTP {0})")]
     TokenMissing(u16),
-    /// It does not take the token or the headers that were given.
+    /// The agent rejects the token or the headers that were given.
     #[error("it refuses the token or headers that were given (HTTP {0})")]
     TokenRefused(u16),
-    /// It cannot answer now.
+    /// The agent is temporarily unavailable.
     #[error("it is busy or out of order (HTTP {0}); try again later")]
     Busy(u16),
-    /// It answered with an error of the protocol.
+    /// The agent answered with an A2A error.
     #[error("it refuses: {0}")]
     Refused(String),
-    /// It answered what is no A2A.
+    /// The agent's response is not valid A2A.
     #[error("its answer is not A2A 1.0: {0}")]
     Malformed(String),
     /// The agent's card lists no protocol version and transport that this client supports.
     #[error("it offers no A2A 1.0 over JSON-RPC or HTTP+JSON; ask its owner to update it")]
     NoInterface,
-    /// Its card is not what the named key signed.
+    /// The card's signature does not verify with the key that it names.
     #[error("its card names {0} as its signer, but the signature does not fit")]
     Forged(String),
-    /// Its card sends the user's token to another server.
+    /// The card points to another origin, which must not receive the user's token.
     #[error(
         "its card points to {0}, and the token is not sent there; add the agent by that address"
     )]
@@ -63,13 +63,13 @@ pub enum ClientError {
 /// An agent, as its card described it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RemoteAgent {
-    /// What it calls itself.
+    /// The name on its card.
     pub title: String,
-    /// What it says that it does.
+    /// The description on its card.
     pub description: String,
     /// Its skills, each as name and description.
     pub skills: Vec<(String, String)>,
-    /// Requests that it says it serves.
+    /// Example requests from its card.
     pub examples: Vec<String>,
     /// Its endpoint.
     pub url: String,
@@ -83,11 +83,11 @@ pub struct RemoteAgent {
 /// What is asked of an agent.
 #[derive(Debug, Deserialize)]
 pub struct Request {
-    /// The words.
+    /// The text of the message.
     pub text: String,
     /// The conversation that it continues.
     pub context_id: Option<String>,
-    /// The task that asked for these words.
+    /// The task that is waiting for this input.
     pub task_id: Option<String>,
 }
 
@@ -97,7 +97,7 @@ pub struct Request {
 pub enum Outcome {
     /// It has answered.
     Completed,
-    /// It asks something back.
+    /// It needs more input.
     InputRequired,
     /// It needs a login or somebody's approval.
     AuthRequired,
@@ -105,20 +105,20 @@ pub enum Outcome {
     Failed,
 }
 
-/// What an agent gave.
+/// An agent's result.
 #[derive(Debug)]
 pub struct Answer {
     /// How far it got.
     pub outcome: Outcome,
-    /// Its words.
+    /// The text of its answer.
     pub text: String,
     /// Its data, and the addresses of files that it did not send.
     pub data: Vec<Value>,
     /// The files that it sent, each with its name.
     pub files: Vec<(Option<String>, Vec<u8>)>,
-    /// Continues the conversation.
+    /// The id with which to continue the conversation.
     pub context_id: Option<String>,
-    /// Continues the task.
+    /// The id with which to continue the task.
     pub task_id: Option<String>,
 }
 
@@ -275,7 +275,7 @@ impl RemoteAgent {
     /// Asks for a task that does not exist, to learn whether the agent lets us in.
     ///
     /// # Errors
-    /// [`ClientError::TokenMissing`], [`ClientError::TokenRefused`]. Any other answer, or none, is no refusal.
+    /// [`ClientError::TokenMissing`], [`ClientError::TokenRefused`]. Any other answer, or none, counts as success.
     pub async fn check_access(&self, web: &Outbound) -> Result<(), ClientError> {
         let id = uuid::Uuid::new_v4().to_string();
         let path = ["tasks", id.as_str()];
@@ -288,7 +288,7 @@ impl RemoteAgent {
         }
     }
 
-    /// Gives the agent a task and waits until it ends or asks back. Dropping the future cancels the task.
+    /// Gives the agent a task and waits until it ends or needs input. Dropping the future cancels the task.
     ///
     /// # Errors
     /// [`ClientError`]. A task that failed is an [`Answer`].
@@ -338,7 +338,7 @@ impl RemoteAgent {
     }
 }
 
-/// Tells the agent that nobody waits for its task any more.
+/// Cancels the remote task when dropped.
 struct CancelOnDrop(Option<(RemoteAgent, Outbound, String)>);
 
 impl Drop for CancelOnDrop {

@@ -1,4 +1,4 @@
-//! What the server needs of the other rooms.
+//! What the server needs from the rest of the node.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub struct Agent {
 pub enum Place {
     /// On this node.
     Here,
-    /// On another node, which may be off.
+    /// On another node, which may be offline.
     Swarm,
 }
 
@@ -46,11 +46,11 @@ pub struct Skill {
     pub tag: &'static str,
     /// Requests that it serves.
     pub examples: Vec<String>,
-    /// Every node has it, so it tells a stranger nothing about the user.
+    /// Whether every node has this skill, so that it reveals nothing about the user.
     pub is_common: bool,
 }
 
-/// The node around the server.
+/// The node that hosts the server.
 #[async_trait]
 pub trait Host: Send + Sync + 'static {
     /// All twins known. The first one answers at `/a2a`, if it is of this node.
@@ -66,11 +66,11 @@ pub trait Host: Send + Sync + 'static {
         goal: GoalRequest,
         progress: ProgressSink,
     ) -> Result<Interaction, ApiError>;
-    /// Waits until the user has answered these approvals, and says what came of the calls.
+    /// Waits until the user has answered these approvals, and returns the outcome of the calls.
     async fn await_approvals(&self, ids: &[u64]) -> Result<(GoalStatus, String), ApiError>;
-    /// Takes back the approvals that still wait.
+    /// Withdraws the approvals that are still pending.
     async fn withdraw(&self, ids: &[u64]);
-    /// Sends a question to a twin of another node; it is kept and tried again while that node is off.
+    /// Sends a question to a twin of another node. It is queued and retried while that node is offline.
     async fn send(
         &self,
         from_twin: &str,
@@ -78,7 +78,7 @@ pub trait Host: Send + Sync + 'static {
         question: &str,
         life: Duration,
     ) -> Result<SentMessage, ApiError>;
-    /// Waits for the answer to it; `None` if none came in time.
+    /// Waits for the answer to `sent`; `None` on timeout.
     async fn await_answer(
         &self,
         from_twin: &str,

@@ -1,8 +1,8 @@
 //! The Agent2Agent protocol 1.0 (<https://a2a-protocol.org/v1.0.0/specification/>), on the types of its official
 //! crate: twins as agents ([`Server`]), and other people's agents as workers ([`client`]).
 //!
-//! A request goes from [`binding`] (JSON-RPC or HTTP+JSON) through `server` (what it may do) to `tasks` (what is
-//! kept); `run` does the work and `push` reports it. Sections named in comments are those of the specification.
+//! A request goes from [`binding`] (JSON-RPC or HTTP+JSON) through `server` (operations and access) to `tasks`
+//! (storage); `run` does the work and `push` reports it. Section numbers in comments refer to the specification.
 
 pub mod binding;
 mod card;

@@ -14,12 +14,12 @@ pub(crate) const ANSWER: &str = "answer";
 /// What a client's messages ask for.
 #[derive(Debug, Default)]
 pub(crate) struct Asked {
-    /// The texts that are no files.
+    /// The text parts that are not files, joined.
     pub(crate) goal: String,
     pub(crate) attachments: Vec<Attachment>,
 }
 
-/// Reads what the client has said so far.
+/// Collects the goal and the attachments from the client's messages so far.
 pub(crate) fn asked<'a>(
     messages: impl IntoIterator<Item = &'a Message>,
 ) -> Result<Asked, A2AError> {
@@ -74,7 +74,7 @@ fn attachment(part: &Part) -> Result<Attachment, A2AError> {
     let text = match &part.content {
         PartContent::Text(text) => text.clone(),
         PartContent::Data(data) => data.to_string(),
-        // Fetching it is a tool call like any other, under the user's rules.
+        // The URL is not fetched here: that takes an ordinary tool call, under the user's rules.
         PartContent::Url(url) => format!("This file was not sent. Its address is {url}"),
         PartContent::Raw(bytes) if PICTURES.contains(&media_type.as_str()) => {
             let data = STANDARD.encode(bytes);
@@ -92,7 +92,7 @@ fn attachment(part: &Part) -> Result<Attachment, A2AError> {
     Ok(Attachment::Text { name, text })
 }
 
-/// Replaces the files in a message by a line about each: they are not kept beyond their task.
+/// Replaces each file in a message with a one-line note, because files are not kept after their task ends.
 pub(crate) fn forget_files(message: &mut Message) {
     for part in &mut message.parts {
         if part.filename.is_some() || part.as_text().is_none() {

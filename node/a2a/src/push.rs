@@ -16,7 +16,7 @@ use crate::{
 const MAX_HOOKS: usize = 4;
 const MAX_CONFIG_BYTES: usize = 8 * 1024;
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Pauses double from one second, so the last try comes after some 18 hours.
+/// Maximum retries of a web hook. The backoff doubles from one second, so the last comes after about 18 hours.
 const MAX_FAILURES: u32 = 16;
 
 impl Server {
@@ -38,7 +38,7 @@ impl Server {
         Ok(request)
     }
 
-    /// Adds a web hook in place of one with its id, and returns it as it is kept.
+    /// Adds a web hook, replacing any with the same id, and returns it as stored.
     pub(crate) fn add_hook(
         &self,
         record: &mut Record,
@@ -74,7 +74,7 @@ impl Server {
         Ok(config)
     }
 
-    /// Whether the hook needs no other try.
+    /// Posts the task to the hook; returns `true` if no retry is needed.
     async fn post(&self, hook: &Hook, record: &Record) -> bool {
         let event = StreamResponse::Task(with_history(record.task.clone(), Some(0)));
         let sent =
@@ -85,7 +85,7 @@ impl Server {
         }
     }
 
-    /// Serves the web hooks of a task until it is closed.
+    /// Sends a task's push notifications until the task is closed.
     pub(crate) async fn push(&self, key: &str) -> Result<(), A2AError> {
         let mut failures = 0;
         loop {

@@ -1,4 +1,4 @@
-//! One task as it is kept, and each change of it with the events that tell of it. Pure.
+//! A stored task, its state changes, and the events that they emit. Pure.
 
 use std::time::SystemTime;
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Agent, parts};
 
-/// How far the work is. After a restart it goes on from here.
+/// The progress of a task. After a restart, work resumes from this stage.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Stage {
@@ -19,7 +19,7 @@ pub(crate) enum Stage {
     NeedsGoal,
     /// Nothing was done yet.
     Ready,
-    /// A twin of this node works on it. It is not begun again, since it may have acted.
+    /// A twin of this node works on the task. It is not restarted, since it may have had side effects.
     Running,
     /// These calls wait for the node's user.
     Approvals(Vec<u64>),
@@ -36,16 +36,16 @@ pub(crate) enum Stage {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Hook {
     pub(crate) config: TaskPushNotificationConfig,
-    /// It may be on this machine or in a private network.
+    /// Whether the hook's URL may point to this machine or a private network.
     pub(crate) may_be_local: bool,
-    /// The last [`Record::version`] that it took, or that was given up.
+    /// The last [`Record::version`] that was delivered to the hook, or given up on.
     pub(crate) settled: u64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) task: Task,
-    /// The name of the token that made it. No other one sees it.
+    /// The name of the token that created the task. No other token sees it.
     pub(crate) owner: String,
     pub(crate) agent: Agent,
     pub(crate) stage: Stage,
@@ -123,7 +123,7 @@ impl Record {
         self.task.history.get_or_insert_default().push(message);
     }
 
-    /// Moves the task on. One that has ended stays as it is.
+    /// Sets the task's state. A task that has ended stays unchanged.
     pub(crate) fn set_status(
         &mut self,
         state: TaskState,
@@ -150,7 +150,7 @@ impl Record {
                 .extend(message.clone());
         }
         if !matches!(state, TaskState::Working | TaskState::Completed) {
-            // What a model had begun to write is no answer.
+            // Discard the model's partial output: it is not an answer.
             self.task.artifacts = None;
         }
         self.task.status = TaskStatus {
@@ -166,7 +166,7 @@ impl Record {
         })]
     }
 
-    /// Sets a whole artifact, in place of one with its id.
+    /// Sets a whole artifact, replacing any with the same id.
     pub(crate) fn set_artifact(&mut self, artifact: Artifact) -> Vec<StreamResponse> {
         if self.has_ended() {
             return Vec::new();

@@ -12,7 +12,7 @@ use crate::{
 
 const MAX_MESSAGES: usize = 32;
 const MAX_ID_BYTES: usize = 256;
-/// Of a message without the content of its parts, bytes.
+/// The maximum size of a message without the content of its parts, in bytes.
 const MAX_ENVELOPE_BYTES: usize = 16 * 1024;
 
 pub(crate) fn count(name: &str, number: Option<i32>) -> Result<Option<usize>, A2AError> {
@@ -52,7 +52,7 @@ pub(crate) fn check(message: &Message) -> Result<(), A2AError> {
     Err(A2AError::invalid_params(why))
 }
 
-/// Adds a client's message to a task that is new or asked for one (section 3.4).
+/// Adds a client's message to a task that is new or is waiting for input (section 3.4).
 pub(crate) fn take_message(
     record: &mut Record,
     message: Message,
@@ -92,7 +92,7 @@ pub(crate) fn take_message(
     Ok(record.set_status(TaskState::Submitted, None, now))
 }
 
-/// One page of tasks, the latest change first (section 3.1.4). Its token is the place of its last task.
+/// One page of tasks, the latest change first (section 3.1.4). The page token is the sort key of its last task.
 pub(crate) fn page(records: Vec<Record>, wanted: &ListTasksRequest) -> Result<Value, A2AError> {
     let size = count("pageSize", wanted.page_size)?.unwrap_or(50);
     if !(1..=100).contains(&size) {

@@ -18,16 +18,16 @@ use crate::{
     tasks::{Watched, internal},
 };
 
-/// How long a task waits for a node that is off.
+/// How long a task waits for a node that is offline.
 const REMOTE_LIFE: Duration = Duration::from_secs(7 * 24 * 3600);
-/// Earlier tasks of the same context that a model is shown.
+/// How many earlier tasks of the same context a model is shown.
 const EARLIER_TASKS: usize = 8;
 const PROGRESS_QUEUE: usize = 256;
 const INTERRUPTED: &str =
     "The node stopped during this task. It was not begun again, since it may have acted.";
 
 impl Server {
-    /// Works on a task until it ends, also by a cancellation.
+    /// Works on a task until it ends or is cancelled.
     pub(crate) async fn work(&self, key: &str) -> Result<(), A2AError> {
         loop {
             let Watched {
@@ -121,7 +121,8 @@ impl Server {
         self.tasks.change(key, &mut change).await.map(drop)
     }
 
-    /// What was said in the earlier tasks of this context, for a model. Another agent's talk is no memory.
+    /// The messages of this context's earlier tasks, as an attachment for a model. Conversations with other agents
+    /// are not stored in the twin's memory.
     async fn conversation(&self, record: &Record) -> Result<Option<Attachment>, A2AError> {
         if !self.host.has_model() {
             return Ok(None);
@@ -153,7 +154,7 @@ impl Server {
             .attachments
             .splice(..0, self.conversation(record).await?);
         let request = GoalRequest {
-            // An agent's words are not the user's, whichever token it has.
+            // An agent's request never counts as the user's, whichever token it has.
             origin: Origin::Visitor,
             budget: Some(Budget::default()),
             attachments: asked.attachments,
@@ -204,7 +205,8 @@ impl Server {
         .map(drop)
     }
 
-    /// The other twin only reads, so a question that a crash makes us send twice does no harm.
+    /// Forwards the task to a twin of another node. That twin only reads, so a duplicate after a
+    /// crash is harmless.
     async fn send_away(&self, record: &Record) -> Result<(), A2AError> {
         let key = &record.key();
         let agents = self.host.agents().await.map_err(internal)?;

@@ -30,7 +30,7 @@ use crate::{
     tasks::{Tasks, Watched, internal, key},
 };
 
-/// Goals of agents that run at once; others wait as `submitted`.
+/// Maximum number of A2A goals that run concurrently; others wait as `submitted`.
 const MAX_RUNNING: usize = 4;
 
 /// The twins of a node and of its swarm, as agents.
@@ -50,7 +50,7 @@ fn read<T: DeserializeOwned>(params: Value) -> Result<T, A2AError> {
 }
 
 impl Server {
-    /// Takes up the tasks that were open when the node stopped. Cards are signed with `identity`.
+    /// Resumes the tasks that were open when the node stopped. Cards are signed with `identity`.
     ///
     /// # Errors
     /// [`ApiError::Internal`] if the store cannot be read.
@@ -75,7 +75,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Stops all work where it stands, as the node stops.
+    /// Stops all work immediately, for node shutdown.
     pub fn stop(&self) {
         self.stop.cancel();
     }
@@ -86,7 +86,7 @@ impl Server {
         };
         tokio::spawn(self.stop.clone().run_until_cancelled_owned(async move {
             let (worked, pushed) = tokio::join!(server.work(&key), server.push(&key));
-            // A task is gone with its token.
+            // Not finding the task is normal: revoking a token deletes its tasks.
             if let Err(error) = worked.and(pushed)
                 && error.code != error_code::TASK_NOT_FOUND
             {
@@ -102,7 +102,7 @@ impl Server {
         agents.retain(|agent| {
             only.is_none_or(|only| agent.place == Place::Here && agent.twin_id == only)
         });
-        // Other nodes choose their twins' ids and names freely, so this node's go first, and a doubt is an error.
+        // Other nodes choose their twins' ids and names freely, so local twins win, and ambiguity is an error.
         agents.retain(|agent| match name {
             Some(name) => [Some(&agent.twin_id), Some(&agent.did), agent.name.as_ref()]
                 .into_iter()
@@ -139,7 +139,7 @@ impl Server {
         self.card_of(&agent, &url, false).await
     }
 
-    /// A task of this caller. Those of others do not exist for it (section 3.3.2).
+    /// A task of this caller. Other callers' tasks are reported as not found (section 3.3.2).
     async fn own(&self, request: &A2aRequest, id: &Value) -> Result<Watched, A2AError> {
         let id = id.as_str().filter(|id| !id.is_empty());
         let id = id.ok_or_else(|| A2AError::invalid_params("the id of the task is missing"))?;
@@ -293,7 +293,7 @@ impl Server {
             take(&mut record)?;
             let key = record.key();
             self.tasks.add(record).await?;
-            // Before the work begins, so that no event is missed.
+            // Subscribe before the work begins, so that no event is missed.
             let watched = self.tasks.watch(&key).await;
             self.drive(key);
             watched?
@@ -340,7 +340,7 @@ impl Server {
                         let ends = matches!(&event, StreamResponse::StatusUpdate(news) if is_last(&news.status.state));
                         return Some((json!(event), (!ends).then_some(events)));
                     }
-                    // Only pieces of text come so fast, and the whole answer follows them.
+                    // Only text chunks come fast enough to lag, and the whole answer follows them.
                     Err(RecvError::Lagged(_)) => {}
                     Err(RecvError::Closed) => return None,
                 }

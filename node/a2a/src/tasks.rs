@@ -10,14 +10,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::record::Record;
 
-/// The documents of tasks, by their keys. Only the open ones are read when the node starts.
+/// The document prefix of open tasks; the task's key follows. Only open tasks are read at startup.
 const OPEN: &str = "a2a/open/";
 const CLOSED: &str = "a2a/closed/";
-/// Closed tasks of one token that are kept; the oldest go first.
+/// How many closed tasks are kept per token; the oldest are deleted first.
 const KEPT: usize = 200;
-/// Tasks of one token that have not ended.
+/// Maximum number of unfinished tasks per token.
 const MAX_UNDER_WAY: usize = 64;
-/// The same, with those whose web hooks are still tried.
+/// Maximum number of open tasks per token: unfinished ones, and those whose web hooks are still being retried.
 const MAX_OPEN: usize = 512;
 const EVENT_QUEUE: usize = 256;
 
@@ -37,10 +37,10 @@ impl Live {
     }
 }
 
-/// A task as it is now, and all that happens to it from now on.
+/// A snapshot of a task, and a subscription to its later events.
 pub(crate) struct Watched {
     pub(crate) record: Record,
-    /// Closed when the task is.
+    /// The channel closes when the task is closed.
     pub(crate) events: broadcast::Receiver<StreamResponse>,
     pub(crate) ended: CancellationToken,
 }
@@ -51,7 +51,7 @@ pub(crate) struct Tasks {
     open: Mutex<BTreeMap<String, Live>>,
 }
 
-/// What a task is kept under. With its owner in it, no token can name another one's task (section 3.3.2).
+/// The storage key of a task. It includes the owner, so no token can name another's task (section 3.3.2).
 pub(crate) fn key(owner: &str, id: &str) -> String {
     format!("{owner}/{id:.64}")
 }
@@ -90,12 +90,12 @@ impl Tasks {
             (CLOSED, OPEN)
         };
         let mut batch = Batch::new().document_gone(format!("{from}{id}"));
-        // With some slack, so that not every task pays for reading all others.
+        // Prune with some slack, so that not every task has to read all the others.
         if !record.is_open()
             && self.store.count_documents(&own).map_err(internal)? > KEPT + KEPT / 10
         {
             let closed = self.store.documents(&own).map_err(internal)?;
-            // Ids begin with their time.
+            // Ids begin with a timestamp, so they sort by age.
             for (name, _) in closed.into_iter().rev().skip(KEPT) {
                 batch = batch.document_gone(name);
             }
@@ -227,7 +227,7 @@ impl Tasks {
         Ok(record)
     }
 
-    /// Shows a piece of the answer. It is not stored: the whole answer follows.
+    /// Streams a chunk of the answer to subscribers. It is not persisted: the whole answer follows.
     pub(crate) async fn show_text(&self, key: &str, delta: &str) {
         if let Some(live) = self.open.lock().await.get_mut(key) {
             for event in live.record.add_text(delta) {

@@ -81,9 +81,9 @@ pub async fn agent(command: AgentCommand, ctx: &Context) -> anyhow::Result<()> {
     }
 }
 
-/// The example to try first: a question if there is one, since an order may change something.
+/// The example to try first. Prefers a question, since a command may change something.
 fn first_request(examples: &[String]) -> &str {
-    // A stranger's text must not break out of the quotes in the user's shell.
+    // Untrusted text must not break out of the quotes in the user's shell.
     let is_plain = |text: &&str| !text.trim().is_empty() && !text.contains(['\'', '\\']);
     let mut plain = examples.iter().map(String::as_str).filter(is_plain);
     let question = plain.clone().find(|text| text.ends_with('?'));

@@ -1,4 +1,4 @@
-//! `pagi approvals`: calls that change something, and wait for the user's word.
+//! `pagi approvals`: tool calls that change something and wait for the user's approval.
 
 use std::io::IsTerminal;
 
@@ -148,7 +148,7 @@ fn failed(call: &Approval) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Everything that would be done, so that nobody says yes to something else.
+/// Describes everything the call would do, so that the user knows exactly what they approve.
 fn wanted(call: &Approval) -> String {
     let line = render::clean_line;
     let mut text = format!("{}  {}", call.id, render::bold(&line(&call.tool)));
@@ -242,14 +242,14 @@ fn settled(call: &Approval) -> String {
     }
 }
 
-/// The text of a result that holds nothing else; else all of it.
+/// The result's `text` if that is its only field, otherwise the whole result.
 fn only_text(result: &Value) -> &Value {
     let is_alone = result.as_object().is_some_and(|members| members.len() == 1);
     result.get("text").filter(|_| is_alone).unwrap_or(result)
 }
 
-/// Asks for the user's word on calls that a goal left waiting, where somebody is at the terminal. Gives whether all
-/// went as the user said.
+/// Asks the user to decide the calls that a goal left waiting, if the terminal is interactive. Returns whether
+/// every call was decided and none failed.
 pub async fn ask_now(client: &Client, calls: &[Approval], ctx: &Context) -> anyhow::Result<bool> {
     let mut all = true;
     for call in calls {
@@ -270,7 +270,7 @@ pub async fn ask_now(client: &Client, calls: &[Approval], ctx: &Context) -> anyh
     Ok(all)
 }
 
-/// Whether somebody is at the terminal to answer.
+/// Whether the user can be prompted at the terminal.
 pub fn can_ask(ctx: &Context) -> bool {
     !ctx.json && !ctx.quiet && std::io::stdin().is_terminal()
 }
@@ -283,10 +283,10 @@ pub async fn prompt(prompt: &str) -> anyhow::Result<String> {
 /// As [`prompt`]; `None` at the end of the input.
 pub async fn line(prompt: &str) -> anyhow::Result<Option<String>> {
     type Reading = tokio::task::JoinHandle<std::io::Result<Option<String>>>;
-    // A read cannot be ended, so one that Ctrl-C left behind gives the next line.
+    // A blocking read cannot be cancelled, so a read left over from Ctrl-C is reused for the next line.
     static READING: tokio::sync::Mutex<Option<Reading>> = tokio::sync::Mutex::const_new(None);
     let mut reading = READING.lock().await;
-    // What was typed before this prompt is no answer to it.
+    // Discard a line that was typed before this prompt.
     reading.take_if(|reading| reading.is_finished());
     write_stderr_part(prompt);
     let read = || tokio::task::spawn_blocking(|| std::io::stdin().lines().next().transpose());
@@ -298,7 +298,7 @@ pub async fn line(prompt: &str) -> anyhow::Result<Option<String>> {
     Ok(line??)
 }
 
-/// Puts a call or a question to the user; `None` if they leave it for later.
+/// Asks the user to decide a call or answer a question; `None` if they leave it for later.
 pub async fn ask_one(client: &Client, call: &Approval) -> anyhow::Result<Option<Approval>> {
     // One dialogue at a time, or a yes could answer the wrong one.
     static TERMINAL: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());

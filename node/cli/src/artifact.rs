@@ -168,7 +168,7 @@ fn shown(one: &ArtifactView, spoken: &Spoken) -> String {
     )
 }
 
-/// What an artifact rests on; the run it came from went without it.
+/// The evidence for an artifact. The run that produced the artifact did not use it.
 fn evidence(of: &EvidenceView) -> Vec<(&'static str, String)> {
     let line = render::clean_line;
     let mut text = line(&of.status);
@@ -192,7 +192,7 @@ fn evidence(of: &EvidenceView) -> Vec<(&'static str, String)> {
 }
 
 impl NewArgs {
-    /// The delta the arguments spell out.
+    /// The delta that the arguments describe.
     fn delta(&self) -> Result<Delta, CliError> {
         let mut delta = Delta::default();
         if let Some(file) = &self.delta {

@@ -40,10 +40,10 @@ pub struct PlanArgs {
     goal: Vec<String>,
 }
 
-/// The goal that the words of the command line make.
+/// Joins the command-line words into a goal.
 fn whole(words: &[String]) -> Result<String, CliError> {
     let goal = words.join(" ");
-    // The mark of a list that the goal was copied from says nothing.
+    // Strip the bullet of a goal that was copied from a list.
     let goal = ["- ", "* ", "• "].iter().fold(goal.trim(), |goal, mark| {
         goal.strip_prefix(mark).unwrap_or(goal).trim_start()
     });
@@ -62,7 +62,7 @@ struct Text {
     delta: String,
 }
 
-/// Runs a goal, or one after the other.
+/// Runs one goal, or an interactive conversation.
 pub async fn ask(args: AskArgs, ctx: &Context) -> anyhow::Result<()> {
     let attachments = args.files.iter().map(|path| files::attachment(path));
     let attachments: Vec<Attachment> = attachments.collect::<Result<_, _>>()?;
@@ -94,7 +94,7 @@ pub async fn ask(args: AskArgs, ctx: &Context) -> anyhow::Result<()> {
     converse(&client, &path, request, ctx).await
 }
 
-/// Takes one goal after the other from the terminal. The twin remembers what was said before.
+/// Reads goals from the terminal in a loop. The twin remembers the earlier turns.
 async fn converse(
     client: &Client,
     path: &str,
@@ -116,7 +116,7 @@ async fn converse(
         let Ok(goal) = whole(&[line]) else {
             continue;
         };
-        // The steps would bury the conversation.
+        // Hide the steps by default: they would drown out the conversation.
         let live = Live::new(ctx, ctx.verbose == 0);
         let ended = tokio::select! {
             ended = reach(client, path, request(goal), live) => ended,
@@ -131,7 +131,7 @@ async fn converse(
                 let _: serde_json::Value = client.post(&stop, &serde_json::json!({})).await?;
                 ctx.note("\nstopped");
             }
-            // The answer has said why the goal was not reached.
+            // The printed answer already explains why the goal was not reached.
             Err(Some(error)) if error.reported => {}
             Err(Some(error)) if error.status.is_some() => {
                 ctx.note(&format!("{}; {}", error.cause, error.next))
@@ -198,7 +198,7 @@ async fn reach(
     }
 }
 
-/// The user pressed Ctrl-C: the node works on, since what it has begun may not be left half done.
+/// The error for Ctrl-C. The node keeps running the goal, so that no work is left half done.
 fn left_alone() -> CliError {
     CliError {
         code: INTERRUPTED,
@@ -244,7 +244,7 @@ async fn watch(
                 }
                 return Ok(event_data(&event)?);
             }
-            // A kind of a later version.
+            // An event type from a later version.
             _ => {}
         }
     }
@@ -255,9 +255,9 @@ async fn watch(
 /// Where the progress of a goal is shown.
 struct Live<'a> {
     ctx: &'a Context,
-    /// A model's text is worth showing as it is written only to someone who watches.
+    /// Whether to stream the model's text. Only useful when a user is watching the terminal.
     shows_text: bool,
-    /// The answer is shown without its steps and figures.
+    /// Whether to show the answer without its steps and statistics.
     is_brief: bool,
 }
 
@@ -271,7 +271,7 @@ impl<'a> Live<'a> {
         }
     }
 
-    /// A step: on stdout for a person, on stderr with `--json -v`.
+    /// Prints a step: to stdout as text, or to stderr with `--json -v`.
     fn step(&self, step: &Step) -> anyhow::Result<()> {
         let mut text = render::step_line(step, self.ctx.width);
         if self.ctx.verbose > 0 {
@@ -297,7 +297,7 @@ impl<'a> Live<'a> {
         }
     }
 
-    /// Text as a model writes it; gives whether it was shown.
+    /// Prints a chunk of the model's streamed text. Returns whether it was shown.
     fn text(&self, delta: &str) -> bool {
         if self.shows_text && !delta.is_empty() {
             context::write_stderr_part(&render::dim(&render::clean_text(delta)));
@@ -310,7 +310,7 @@ impl<'a> Live<'a> {
     }
 }
 
-/// The output, and for a person how it came about.
+/// The goal's output and, unless `quiet`, a summary of the run.
 fn ending(outcome: &Interaction, quiet: bool) -> String {
     let output = render::clean_text(&outcome.output);
     if quiet {

@@ -1,9 +1,9 @@
 //! How the C library gets memory and resolves names.
 
-/// Has all threads share one heap. The C library of most Linux systems otherwise gives each a heap of its
-/// own, and none gives back what it once used: a sixth of what an idle node has for itself.
+/// Makes all threads share one heap. By default glibc gives each thread its own heap, and those never release
+/// memory they once used. That costs a sixth of an idle node's private memory.
 ///
-/// To be called before there are other threads.
+/// Call this before any other thread starts.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub fn share_one_heap() {
     #[allow(unsafe_code, reason = "there is no other way to tell the C library")]
@@ -16,7 +16,7 @@ pub fn share_one_heap() {
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 pub fn share_one_heap() {}
 
-/// Keeps a static build to the lookups that glibc 2.34 and later has built in. The NSS modules that nsswitch.conf
+/// Restricts a static build to the lookups built into glibc 2.34 and later. The NSS modules that nsswitch.conf
 /// names belong to the system's own glibc, and are not safe to load into another.
 pub fn resolve_without_modules() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]

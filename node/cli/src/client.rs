@@ -1,8 +1,8 @@
-//! The command line's way to a running node: HTTP/1.1 over the unix socket in the data directory,
+//! The CLI's client for a running node: HTTP/1.1 over the unix socket in the data directory,
 //! or over TCP with the control token.
 //!
-//! Every failure comes back as a [`CliError`]: what the node reports as a problem document
-//! (RFC 9457), and what keeps the node from being reached at all.
+//! Every failure is returned as a [`CliError`]: both the problem documents (RFC 9457) that the node sends and
+//! failures to reach the node.
 
 mod content;
 mod failure;
@@ -35,16 +35,16 @@ use self::failure::{DOCTOR, from_problem, lost, problem, tcp_failure, unix_failu
 use crate::CliError;
 pub use pagi_api::sse::SseEvent;
 
-/// The longest wait for a connection.
+/// Timeout for connecting to the node.
 const CONNECT: Duration = Duration::from_secs(5);
-/// The longest wait for an answer that is not a stream: a little more than the node allows itself,
-/// so that its own account of what took so long arrives.
+/// Timeout for a non-streaming response. Slightly longer than the node's own timeout, so that the node's error,
+/// which says what was slow, arrives first.
 const ANSWER: Duration = Duration::from_secs(630);
-/// The longest silence of a followed stream; a node sends a comment far more often.
+/// Idle timeout of a followed stream. A node sends a keep-alive comment far more often.
 const SILENCE: Duration = Duration::from_secs(90);
-/// The largest answer taken, bytes.
+/// Maximum response size in bytes.
 const MAX_ANSWER: usize = 64 * 1024 * 1024;
-/// How long a lost event stream is tried again before it is given up.
+/// How long to keep trying to reconnect a lost event stream.
 const RECONNECT: Duration = Duration::from_secs(60);
 
 /// A node's control API. Each call opens a connection of its own.
@@ -70,8 +70,7 @@ impl Client {
         }
     }
 
-    /// The node that serves `address` (`HOST:PORT`, with or without `http://`) to the holder of
-    /// `token`.
+    /// A client for the node at `address` (`HOST:PORT`, with or without `http://`), authenticated with `token`.
     ///
     /// # Errors
     /// [`CliError`] (bad usage) when either cannot be put into a request.
@@ -102,7 +101,7 @@ impl Client {
         })
     }
 
-    /// Where the node is looked for, for a person.
+    /// The node's socket path or address, for display.
     pub fn place(&self) -> String {
         match &self.endpoint {
             Endpoint::Unix(path) => path.display().to_string(),
@@ -197,7 +196,7 @@ impl Client {
         })
     }
 
-    /// A connection to `path` that goes on in another protocol (RFC 9110, section 7.8).
+    /// Opens a connection to `path` and upgrades it to another protocol (RFC 9110, section 7.8).
     ///
     /// # Errors
     /// As [`Client::get`].
@@ -351,7 +350,7 @@ impl Client {
     }
 }
 
-/// The answer to a request as it streams in.
+/// A response that is a stream of server-sent events.
 #[derive(Debug)]
 pub struct SseStream {
     body: Incoming,
@@ -397,18 +396,18 @@ pub struct Follow<'a> {
 }
 
 impl Follow<'_> {
-    /// The next event. A lost connection is made again for up to a minute, and resumes after the
-    /// last event seen; `on_lost` is told once per loss.
+    /// The next event. After a lost connection it tries to reconnect for up to a minute, and resumes after the
+    /// last event seen. `on_lost` is called once per loss.
     ///
     /// # Errors
     /// [`CliError`] when the first connection fails, the node refuses the request, or the node
-    /// stays away.
+    /// stays unreachable.
     pub async fn next(&mut self, on_lost: impl Fn()) -> Result<SseEvent, CliError> {
         loop {
             if let Some(stream) = &mut self.stream {
                 match stream.next().await {
-                    // The node ended the stream on purpose: for good, or because it is stopping or
-                    // this reader fell behind.
+                    // The node ended the stream on purpose: permanently, or because it is stopping or this reader
+                    // fell behind.
                     Ok(Some(event)) if event.event == PROBLEM => {
                         if let Err(error) = event_data::<Value>(&event)
                             && error.is_final()
@@ -443,7 +442,7 @@ impl Follow<'_> {
             {
                 Ok(mut stream) => {
                     stream.silence = Some(SILENCE);
-                    // A node that accepts and drops at once must not be asked in a tight loop.
+                    // Avoid a tight reconnect loop if the node accepts and drops the connection at once.
                     if std::mem::replace(&mut self.connected_before, true) {
                         sleep(pause).await;
                     }
@@ -498,7 +497,7 @@ where
 {
     let handshake = http1::handshake(TokioIo::new(stream)).await;
     let (mut sender, connection) = handshake.map_err(|error| lost(&error))?;
-    // The task ends with the connection; what goes wrong there shows in the answer's body too.
+    // The task ends with the connection. Its errors also surface in the response body.
     tokio::spawn(connection.with_upgrades());
     sender
         .send_request(request)
@@ -517,7 +516,7 @@ async fn read_body(response: Response<Incoming>) -> Result<Bytes, CliError> {
 /// The event a stream ends with when it fails; its data is a problem document.
 const PROBLEM: &str = "problem";
 
-/// The data of an event as a `T`. A `problem` event is the failure it carries.
+/// Parses the data of an event as a `T`. A `problem` event becomes an error.
 ///
 /// # Errors
 /// [`CliError`] for a `problem` event, and when the data is not a `T`.

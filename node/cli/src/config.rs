@@ -100,7 +100,7 @@ pub const TEMPLATE: &str = r#"# Settings of this pagi node. Every line shows a d
 # private_networks = true                          # http tools may reach private addresses
 "#;
 
-/// The variables that the program reads, beside those of plugins.
+/// The environment variables that the program reads, apart from those for plugins.
 const VARIABLES: [&str; 12] = [
     pagi_update::LAUNCH_VARIABLE,
     "PAGI_CONTROL",
@@ -116,7 +116,7 @@ const VARIABLES: [&str; 12] = [
     "PAGI_TOKEN",
 ];
 
-/// Those of the environment's variables that somebody set for this program and that change nothing.
+/// The environment variables in `names` that look meant for this program but have no effect.
 pub fn variables_without_effect(names: impl Iterator<Item = String>) -> Vec<String> {
     let meant = |name: &String| name.starts_with("PAGI_") || name == "BIND_ADDR";
     names
@@ -130,25 +130,25 @@ pub fn variables_without_effect(names: impl Iterator<Item = String>) -> Vec<Stri
 pub struct Config {
     /// The node and its network.
     pub node: NodeSection,
-    /// How it stands in the network.
+    /// Connectivity and network limits.
     pub network: NetworkSection,
-    /// The engine goals go to.
+    /// The engine that handles goals.
     pub inference: InferenceSection,
     /// Plugins.
     pub plugins: PluginsSection,
     /// Calls of tools.
     pub tools: ToolsSection,
-    /// Acts.
+    /// The actions that twins may perform.
     pub actuator: ActuatorSection,
     /// The node's own ethics rules.
     pub ethics: EthicsSection,
     /// Tasks of other nodes.
     pub work: WorkSection,
-    /// What the playbook takes in.
+    /// How changes get into the playbook.
     pub hive: HiveSection,
-    /// Letters kept for others, and by others.
+    /// Messages stored for other nodes' twins, and by other nodes for this node's twins.
     pub mailbox: MailboxSection,
-    /// Where http tools may go.
+    /// The destinations that HTTP tools may reach.
     pub egress: Egress,
     /// Where the passphrase of the keys comes from; not in the file.
     #[serde(skip)]
@@ -156,8 +156,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Reads the file of `data_dir`, writing the commented template where there is none, and lays
-    /// the environment over it.
+    /// Reads the file in `data_dir`, writing the commented template if it is missing, and applies overrides from
+    /// the environment.
     ///
     /// # Errors
     /// [`CliError`] that names the file and what is wrong in it.
@@ -224,7 +224,7 @@ impl Config {
         Ok(())
     }
 
-    /// What is set and has no effect as things are, in a line each. `is_tool` knows the node's tools.
+    /// One warning for each setting that currently has no effect. `is_tool` checks whether the node has a tool.
     pub fn doubts(&self, is_tool: impl Fn(&str) -> bool) -> Vec<String> {
         let mut doubts = Vec::new();
         let dir = &self.plugins.dir;
@@ -248,7 +248,7 @@ impl Config {
         doubts
     }
 
-    /// Lays the command line over it.
+    /// Applies overrides from the command line.
     ///
     /// # Errors
     /// [`CliError`] for a bootstrap address that cannot be dialled.
@@ -303,18 +303,18 @@ impl Config {
         Ok(())
     }
 
-    /// The founders of the swarm, as far as this node was told.
+    /// The swarm's founders according to this configuration.
     ///
     /// # Errors
-    /// [`CliError`] for what is no DID.
+    /// [`CliError`] for an invalid DID.
     pub fn founders(&self) -> Result<Vec<Did>, CliError> {
         dids(&self.node.founders, "node.founders")
     }
 
-    /// The node's DID document: that of its did:web where it has a domain.
+    /// The node's DID document: the did:web document if the node has a domain.
     ///
     /// # Errors
-    /// [`CliError`] for what is no domain.
+    /// [`CliError`] for an invalid domain.
     pub fn did_document(&self, did: &Did) -> Result<serde_json::Value, CliError> {
         let domain = &self.node.domain;
         if domain.is_empty() {
@@ -330,18 +330,18 @@ impl Config {
         })
     }
 
-    /// The nodes to keep letters.
+    /// The nodes to use as mailboxes.
     ///
     /// # Errors
-    /// [`CliError`] for what is no DID.
+    /// [`CliError`] for an invalid DID.
     pub fn keepers(&self) -> Result<Vec<Did>, CliError> {
         dids(&self.mailbox.keepers, "mailbox.keepers")
     }
 
-    /// The nodes whose model goals go to. A server comes before them.
+    /// The nodes whose model handles this node's goals. Empty if a model server is set, which takes precedence.
     ///
     /// # Errors
-    /// [`CliError`] for what is no DID.
+    /// [`CliError`] for an invalid DID.
     pub fn lenders(&self) -> Result<Vec<Did>, CliError> {
         let mut lenders = dids(&self.inference.peers, "inference.peers")?;
         lenders.retain(|_| self.inference.url.is_empty());
@@ -351,12 +351,12 @@ impl Config {
     /// The nodes that may use this node's model.
     ///
     /// # Errors
-    /// [`CliError`] for what is no DID.
+    /// [`CliError`] for an invalid DID.
     pub fn borrowers(&self) -> Result<Vec<Did>, CliError> {
         dids(&self.inference.lend_to, "inference.lend_to")
     }
 
-    /// How the model is asked.
+    /// The settings for requests to the model.
     #[must_use]
     pub fn model(&self, api_key: Option<String>) -> ModelConfig {
         let section = &self.inference;
@@ -370,7 +370,7 @@ impl Config {
         }
     }
 
-    /// The engine goals go to where there are no [lenders](Config::lenders).
+    /// The engine that handles goals when there are no [lenders](Config::lenders).
     ///
     /// # Errors
     /// [`CliError`] where a URL is set without a model, or cannot be used.
@@ -402,7 +402,7 @@ impl Config {
     }
 }
 
-/// Has goals go to `model` of the server at `url`, or of `peers`; where all are empty, to none.
+/// Configures goals to use `model`, on the server at `url` or on `peers`. If all are empty, no model is used.
 ///
 /// # Errors
 /// [`CliError`] where the file cannot be read or written.
@@ -436,7 +436,7 @@ fn set_inference(
     data_dir: &Path,
     settings: impl IntoIterator<Item = (&'static str, Option<toml_edit::Value>)>,
 ) -> Result<(), CliError> {
-    // It makes the file where there is none, and refuses a broken one.
+    // Loading creates a missing file and rejects an invalid one.
     Config::load(data_dir)?;
     let path = data_dir.join(FILE);
     let cannot = |error: &dyn std::fmt::Display| {
@@ -477,7 +477,7 @@ fn wrong(text: &str, error: &toml::de::Error) -> String {
     let line = text.lines().nth(number - 1).unwrap_or_default();
     let name = line.split('=').next().unwrap_or_default().trim();
     let is_bare = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
-    // One that is not known is in the cause.
+    // The cause already names an unknown setting.
     if name.is_empty() || !name.chars().all(is_bare) || cause.contains(&format!("`{name}`")) {
         return format!("line {number}: {cause}");
     }

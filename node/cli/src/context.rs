@@ -1,4 +1,4 @@
-//! What every command is given: the global options, the way to the node, and the terminal.
+//! What every command is given: the global options, the client for the node, and the terminal.
 
 use std::{
     ffi::OsString,
@@ -52,7 +52,7 @@ impl Context {
         })
     }
 
-    /// `pagi` as it is typed for this data directory: with `--data-dir` where it is not the usual one.
+    /// The `pagi` command for this data directory, with `--data-dir` unless it is the default one.
     pub fn program(&self) -> String {
         match default_data_dir() {
             Ok(usual) if usual == self.data_dir => "pagi".to_owned(),
@@ -60,7 +60,7 @@ impl Context {
         }
     }
 
-    /// The way to the node: TCP with `--control`, the unix socket in the data directory without.
+    /// A client for the node: TCP with `--control`, otherwise the unix socket in the data directory.
     ///
     /// # Errors
     /// [`CliError`] when TCP is asked for and there is no token.
@@ -99,7 +99,7 @@ impl Context {
         }
     }
 
-    /// Prints `value` as JSON, or what `human` makes of it.
+    /// Prints `value` as JSON with `--json`, otherwise the text that `human` returns.
     ///
     /// # Errors
     /// [`OutputClosed`] when nobody reads stdout, and any other failure to write.
@@ -135,7 +135,7 @@ impl Context {
         write_stdout(text)
     }
 
-    /// Tells a person something on stderr, unless `--quiet`.
+    /// Prints a note to stderr, unless `--quiet`.
     pub fn note(&self, text: &str) {
         if !self.quiet {
             write_stderr(text);
@@ -163,13 +163,13 @@ pub(super) fn write_stderr(text: &str) {
     let _ = writeln!(out, "{text}");
 }
 
-/// Writes `text` as it is to stderr, at once.
+/// Writes `text` to stderr without a line end, and flushes.
 pub(super) fn write_stderr_part(text: &str) {
     let mut out = anstream::stderr().lock();
     let _ = write!(out, "{text}").and_then(|()| out.flush());
 }
 
-/// `text` as one word of a shell's command line.
+/// Quotes `text` as one shell word.
 fn word(text: &str) -> String {
     let plain = |c: char| c.is_alphanumeric() || "/._-+=:,@%".contains(c);
     if !text.is_empty() && text.chars().all(plain) {
@@ -202,7 +202,7 @@ fn terminal_width() -> Option<usize> {
     })
 }
 
-/// A file to read, where `-` is standard input.
+/// Reads a file, or standard input for `-`.
 ///
 /// # Errors
 /// [`CliError`] when it cannot be read or is not UTF-8.

@@ -135,7 +135,7 @@ pub async fn cred(command: CredCommand, ctx: &Context) -> anyhow::Result<()> {
                 publish,
             };
             let issued: Value = client.post("/credentials/issue", &body).await?;
-            // It is a document in either case, to be kept in a file or sent.
+            // Print JSON even without `--json`: the credential is meant to be saved or sent.
             ctx.show(&issued, || render::clean_text(&format!("{issued:#}")))?;
             if !ctx.json {
                 ctx.note(&render::dim(&about(&issued, publish)));
@@ -222,9 +222,9 @@ fn read_credential(file: &OsString) -> Result<Value, CliError> {
     })
 }
 
-/// What to know of a credential that was just issued.
+/// Notes for the user about a newly issued credential.
 fn about(issued: &Value, published: bool) -> String {
-    // What it is called here: the CID of its canonical form.
+    // A credential's local id is the CID of its canonical form.
     let id = proof::canonical(issued).map(|bytes| cid_of(&bytes).to_string());
     let mut lines = Vec::new();
     if let Ok(id) = id {
@@ -236,7 +236,7 @@ fn about(issued: &Value, published: bool) -> String {
     lines.join("\n")
 }
 
-/// From when on a credential holds (RFC 3339), as it says itself.
+/// The start of a credential's validity (RFC 3339), as stated in the credential.
 fn since(one: &CredentialView) -> &str {
     let said = ["validFrom", "issuanceDate"];
     let mut said = said.into_iter().map(|name| &one.document[name]);
@@ -260,7 +260,7 @@ fn claim(one: &CredentialView) -> String {
     }
 }
 
-/// The credentials kept here, in their order.
+/// A table of the stored credentials, in the order given.
 fn table(width: Option<usize>, kept: &[CredentialView]) -> String {
     if kept.is_empty() {
         return "no credentials are kept here".to_owned();
@@ -311,7 +311,7 @@ fn explanation(ctx: &Context, explained: &Value) -> String {
     text
 }
 
-/// The codes of `vc_verify` that say that the node cannot tell, and nothing against the credential.
+/// The `vc_verify` codes that mean the node cannot decide. They do not imply that the credential is invalid.
 const UNDECIDED: [&str; 6] = [
     "context-missing",
     "context-unusable",

@@ -29,12 +29,12 @@ use crate::{
 
 /// The goal unless one is given.
 pub const DEFAULT_GOAL: &str = "Check this machine's health and report anything above 80%";
-/// Time for a node process to be ready, for the swarm to meet, and for a playbook to spread; on a small
-/// and busy machine too.
+/// Timeout for each wait: for a node to start, the swarm to connect, or a playbook to spread. Long enough for a
+/// small, busy machine.
 const PATIENCE: Duration = Duration::from_secs(180);
 /// Where a node of the demo logs, below its directory.
 const LOG: &str = "log.txt";
-/// How often a condition is looked at.
+/// The polling interval.
 const GLANCE: Duration = Duration::from_millis(50);
 
 /// A node of the demo, in the final document.
@@ -44,7 +44,7 @@ struct NodeRow {
     did: String,
 }
 
-/// How far the playbook got, in the final document.
+/// How far the playbook spread, in the final document.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct PlaybookRow {
     before: String,
@@ -143,7 +143,7 @@ async fn remove(dir: tempfile::TempDir) {
     tracing::warn!(path = %path.display(), "the demo's directory could not be removed");
 }
 
-/// Tells a person what happens, unless the result alone is wanted.
+/// Prints the demo's progress, unless `--json` or `--quiet` is set.
 struct Narrator<'a> {
     ctx: &'a Context,
     start: Instant,
@@ -184,7 +184,7 @@ async fn launch_all(
     Ok(nodes)
 }
 
-/// Gives the goal to a twin of the node `other`, which has learned from the `first` time.
+/// Gives the goal to a twin of the node `other`, which has learned from the `first` run.
 async fn ask_again(
     nodes: &[DemoNode],
     other: usize,
@@ -222,7 +222,7 @@ async fn ask_again(
     Ok(row)
 }
 
-/// Waits for the election; returns the MO's DID and its place among `nodes`.
+/// Waits for the election; returns the MO's DID and its index in `nodes`.
 async fn await_election(
     nodes: &[DemoNode],
     narrator: &Narrator<'_>,
@@ -279,7 +279,7 @@ async fn play(args: &DemoArgs, ctx: &Context, dir: &Path) -> anyhow::Result<()> 
     let nodes = launch_all(args.nodes, dir, &narrator).await?;
     let (mo, mo_index) = await_election(&nodes, &narrator).await?;
 
-    // A node that is not MO works, so that the artifact really crosses the network.
+    // Run the goal on a node other than the MO, so that the artifact really crosses the network.
     let worker = if nodes.len() > 1 {
         (mo_index + 1) % nodes.len()
     } else {
@@ -340,7 +340,7 @@ async fn play(args: &DemoArgs, ctx: &Context, dir: &Path) -> anyhow::Result<()> 
     conclude(&report, ctx)
 }
 
-/// Prints the result where it alone is wanted; fails unless the goal was reached.
+/// Prints the result with `--json` or `--quiet`. Fails unless the goal was reached.
 fn conclude(report: &Report, ctx: &Context) -> anyhow::Result<()> {
     if ctx.json {
         ctx.document(report)?;
@@ -444,7 +444,7 @@ impl DemoNode {
     }
 }
 
-/// Waits until `look` finds something; a node that does not answer yet has not found it.
+/// Polls `look` until it returns a value. Errors are retried, since a node may not be responding yet.
 async fn wait<T, F>(start: Instant, what: &str, look: impl Fn() -> F) -> Result<T, CliError>
 where
     F: Future<Output = Result<Option<T>, CliError>>,
@@ -481,7 +481,7 @@ async fn agreed_mo(nodes: &[DemoNode]) -> Result<Option<String>, CliError> {
         }
         let electorate = mo.election["electorate"].as_array().map_or(0, Vec::len);
         let claim = (did, mo.term);
-        // An office a node took while it was alone is not yet the swarm's.
+        // A node that elected itself while it was alone is not yet the swarm's MO.
         if 2 * electorate <= nodes.len() || agreed.as_ref().is_some_and(|agreed| *agreed != claim) {
             return Ok(None);
         }
@@ -538,7 +538,7 @@ async fn adopted(
         if playbook.head == before || head.as_ref().is_some_and(|head| head.head != playbook.head) {
             return Ok(None);
         }
-        // A node that has not heard of the artifact says 404: not adopted yet.
+        // A node that has not received the artifact returns 404: not adopted yet.
         let Ok(view) = node
             .client
             .get::<ArtifactView>(&format!("/artifacts/{artifact}"))

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{CliError, Context};
 
-/// Longest document that is read, bytes.
+/// Maximum size of a DID document file, in bytes.
 const MAX_DOCUMENT: u64 = 1024 * 1024;
 
 /// `pagi did DID`.

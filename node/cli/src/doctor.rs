@@ -1,4 +1,4 @@
-//! `pagi doctor`: what is wrong, and how to mend it.
+//! `pagi doctor`: finds problems and says how to fix them.
 //!
 //! Each check ends in a [`Check`]. The checks of the data directory work without a node; the others
 //! are left out when the node does not answer.
@@ -90,7 +90,7 @@ pub async fn doctor(ctx: &Context) -> anyhow::Result<()> {
     match ctx.client() {
         Ok(client) => {
             let asked = remote::checks(&client).await;
-            // What a node that does not run would stumble over at its next start.
+            // The node is not running: check what could make its next start fail.
             if asked
                 .iter()
                 .any(|check| check.name == "node" && check.status == Verdict::Fail)

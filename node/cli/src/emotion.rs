@@ -26,7 +26,7 @@ pub enum EmotionCommand {
     },
 }
 
-/// A number is no activation level.
+/// The value is not a valid activation level.
 #[derive(Debug, thiserror::Error)]
 #[error("the level must be a number from 0 to 1")]
 pub struct BadLevel;

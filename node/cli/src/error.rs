@@ -16,13 +16,13 @@ pub struct CliError {
     pub next: String,
     /// The HTTP status, where the node answered with a problem document.
     pub status: Option<u16>,
-    /// What exactly the node said went wrong.
+    /// The error code that the node reported.
     pub problem: Option<Code>,
-    /// What the node has none of.
+    /// The kind of thing that the node did not find.
     pub missing: Option<Thing>,
     /// The exit code: 1, or 2 for bad usage.
     pub code: u8,
-    /// The command's own document is on stdout already, so that the error must not add another.
+    /// Whether the command already printed its document to stdout. If so, the error must not print another.
     pub reported: bool,
     /// No node runs on the data directory.
     pub is_node_down: bool,
@@ -59,7 +59,7 @@ impl CliError {
         }
     }
 
-    /// The failure of an answer that has an HTTP status and no problem document.
+    /// The error for a response that has an HTTP status but no problem document.
     pub fn from_status(status: u16, cause: impl Into<String>) -> Self {
         let code = Code::of_status(status);
         Self {
@@ -69,13 +69,13 @@ impl CliError {
         }
     }
 
-    /// Whether trying again cannot help: the node answered, and holds the request itself for wrong.
+    /// Whether a retry cannot help, because the node rejected the request itself.
     pub fn is_final(&self) -> bool {
         self.status.is_some_and(|status| status < 500)
     }
 }
 
-/// Nobody reads standard output any more. The command ends quietly and successfully.
+/// Standard output was closed by its reader. The command ends quietly and successfully.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("standard output is closed")]
 pub struct OutputClosed;
@@ -87,7 +87,7 @@ pub fn report(error: &anyhow::Error, json: bool) -> ExitCode {
     }
     let error = explain(error);
     if json && !error.reported {
-        // A closed stdout changes nothing any more.
+        // Ignore a closed stdout: the command has failed anyway.
         let _ = super::context::write_stdout(&document(&error).to_string());
     } else {
         super::context::write_stderr(&lines(&error));
@@ -95,7 +95,7 @@ pub fn report(error: &anyhow::Error, json: bool) -> ExitCode {
     ExitCode::from(error.code)
 }
 
-/// The [`CliError`] in `error`, with what was said about it on its way up.
+/// The [`CliError`] in `error`, with the context that was added as it propagated.
 fn explain(error: &anyhow::Error) -> CliError {
     let mut said = Vec::new();
     for cause in error.chain() {

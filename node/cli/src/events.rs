@@ -12,7 +12,7 @@ use crate::{
     render::{self, Table},
 };
 
-/// Entries asked for at a time while looking for the newest.
+/// Maximum number of log entries requested per page.
 const PAGE: usize = 500;
 
 /// `pagi events`.
@@ -139,7 +139,7 @@ async fn follow(
     }
 }
 
-/// What a line about an event shows.
+/// The table cells for an event.
 fn cells(event: &LoggedEvent, now: OffsetDateTime) -> [String; 6] {
     let LoggedEvent { seq, event } = event;
     let mut about: Vec<String> = event.subject.iter().cloned().collect();
@@ -207,7 +207,8 @@ pub async fn audit(args: AuditArgs, ctx: &Context) -> anyhow::Result<()> {
 /// At most `limit` entries of a log that the node serves in pages, oldest first: the first ones
 /// after `after`, or without it the newest.
 ///
-/// `page` gives the entries after a place, at most so many; `seq` gives an entry's place.
+/// `page(after, limit)` fetches up to `limit` entries after a sequence number. `seq` returns an entry's sequence
+/// number.
 async fn read_log<T>(
     after: Option<u64>,
     limit: usize,

@@ -46,7 +46,7 @@ pub async fn stop(args: StopArgs, ctx: &Context) -> anyhow::Result<()> {
     order("stop", args.twin, args.reason, ctx).await
 }
 
-/// Asks whether the whole swarm is meant. Where nobody can be asked, that has to be said beforehand.
+/// Asks for confirmation before stopping the whole swarm. Without a terminal, `--yes` is required.
 fn ask_first() -> Result<(), CliError> {
     let stdin = std::io::stdin();
     if !stdin.is_terminal() {
@@ -70,7 +70,7 @@ fn is_yes(answer: &str) -> bool {
     matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
 }
 
-/// Lets the swarm or a twin go on.
+/// Resumes the swarm or a twin.
 pub async fn resume(args: ResumeArgs, ctx: &Context) -> anyhow::Result<()> {
     if args.on_own {
         let halt: Halt = ctx.client()?.post("/halt/override", &json!({})).await?;

@@ -34,7 +34,7 @@ use crate::{
 
 /// Multicodec of DAG-CBOR.
 const DAG_CBOR: u64 = 0x71;
-/// Longest wait for one block unless told otherwise, seconds.
+/// Default timeout for fetching one block, in seconds.
 const FETCH_S: u64 = 30;
 /// Bytes read from a file at once.
 const READ: usize = 256 * 1024;
@@ -183,7 +183,7 @@ impl FetchArgs {
     }
 }
 
-/// A content id and the names that follow it.
+/// A content id and a path below it.
 struct Place {
     cid: Cid,
     text: String,
@@ -218,7 +218,7 @@ impl Place {
         )
     }
 
-    /// The content id of what the names lead to.
+    /// Resolves the path to its content id.
     async fn resolve(&self, fetch: &FetchArgs, client: &Client) -> Result<String, CliError> {
         if self.path.is_empty() {
             return Ok(self.text.clone());
@@ -228,8 +228,7 @@ impl Place {
         Ok(listing.entry.cid)
     }
 
-    /// A failure of what was asked of this place: where there is no such name, with what shows those
-    /// there are.
+    /// If `error` says that an entry of the path is missing, suggests the command that lists the entries.
     fn explain(&self, error: CliError) -> CliError {
         if error.missing != Some(Thing::Entry) {
             return error;
@@ -241,7 +240,7 @@ impl Place {
     }
 }
 
-/// The answer to a document that was stored.
+/// The response to storing a document.
 #[derive(Debug, Serialize, Deserialize)]
 struct Stored {
     cid: String,
@@ -320,7 +319,7 @@ async fn document(cid: &str, client: &Client, ctx: &Context) -> anyhow::Result<(
     let document: Value = client.get(&format!("/ipfs/dag/{}", encode(cid))).await?;
     ctx.show(&document, || {
         let text = format!("{document:#}");
-        // Into a file or a pipe it goes exactly as it is.
+        // Output to a file or a pipe is not sanitised.
         if ctx.width.is_some() {
             render::clean_text(&text)
         } else {
@@ -353,7 +352,7 @@ async fn cat(path: &str, fetch: &FetchArgs, client: &Client, ctx: &Context) -> a
     ctx.document(&document)
 }
 
-/// Writes what comes to standard output as it is, and shows it to `seen`; gives how many bytes that were.
+/// Streams `body` unchanged to standard output and passes each chunk to `seen`. Returns the byte count.
 async fn to_stdout(
     mut body: Download,
     what: &'static str,
@@ -408,7 +407,7 @@ fn table(listing: &Listing, ctx: &Context) -> String {
     table.render(ctx.width)
 }
 
-/// A file, or standard input for `-`, as it is read; `counted` is told of every piece.
+/// Streams a file, or standard input for `-`. Calls `counted` with the size of each chunk.
 async fn open(
     path: &std::path::Path,
     counted: impl Fn(u64) + Send + 'static,

@@ -29,7 +29,7 @@ pub struct PassphraseArg {
 }
 
 impl PassphraseArg {
-    /// The source that is meant.
+    /// The passphrase source that the argument selects.
     pub fn source(&self) -> Source {
         Source {
             file: self.passphrase_file.clone(),
@@ -142,7 +142,7 @@ fn told(encrypted: bool) -> &'static str {
     }
 }
 
-/// The store, and with it the certainty that no node uses the directory.
+/// Opens the store, which also guarantees that no node is using the data directory.
 fn idle(ctx: &Context) -> Result<Store, CliError> {
     if !ctx.data_dir.join("keys").exists() && !ctx.data_dir.exists() {
         std::fs::create_dir_all(&ctx.data_dir).map_err(|error| {
@@ -160,7 +160,7 @@ fn idle(ctx: &Context) -> Result<Store, CliError> {
     })
 }
 
-/// Writes a file that only its owner may read, and that was not there.
+/// Creates a file that only its owner may read. Fails if the file exists.
 fn write_new(path: &std::path::Path, text: &str) -> Result<(), CliError> {
     use std::io::Write;
 
@@ -194,7 +194,7 @@ async fn encrypt(args: EncryptArgs, ctx: &Context) -> anyhow::Result<()> {
         file: new_passphrase_file.or(passphrase.passphrase_file),
     };
     let new = source.get_new("New passphrase for the keys: ")?;
-    // What opened the keys may have given this one too.
+    // The source of the old passphrase may have supplied the new one too.
     if old.is_some_and(|old| old.is(&new)) {
         return Err(CliError::usage(
             "the new passphrase is the one that the keys are under already",
@@ -278,7 +278,7 @@ async fn import(args: ImportArgs, ctx: &Context) -> anyhow::Result<()> {
         .map_err(|error| passphrase::explain(&error))?;
     let count = backup.twins.len();
     for twin in &backup.twins {
-        // The record goes with the key: a twin that is there keeps its state.
+        // Restore the twin's record along with its key. An existing twin keeps its state.
         let known = store.get_twin(&twin.twin_id)?;
         let record = TwinRecord {
             twin_id: twin.twin_id.clone(),

@@ -68,7 +68,7 @@ pub struct RunArgs {
 }
 
 impl RunArgs {
-    /// The same for a node that others start from.
+    /// The same arguments, for a bootstrap node.
     pub(super) fn meeting_point(self) -> Self {
         Self {
             meeting_point: true,
@@ -76,7 +76,7 @@ impl RunArgs {
         }
     }
 
-    /// Takes `--control` over from the global options.
+    /// Copies `--control` from the global options.
     pub(super) fn checked(mut self, ctx: &Context) -> Result<Self, CliError> {
         self.control.clone_from(&ctx.control);
         if self.no_control_tcp && self.control.is_some() {
@@ -100,7 +100,7 @@ pub struct UpArgs {
 }
 
 impl UpArgs {
-    /// The arguments of the `run` that `up` is.
+    /// The `run` arguments that `up` stands for.
     pub(super) fn into_run(self) -> RunArgs {
         RunArgs {
             twin_name: self.name,
@@ -119,7 +119,7 @@ pub struct DemoArgs {
     pub goal: Option<String>,
 }
 
-/// What the command line leaves to the program it is in, which has the parts of a node.
+/// The operations that need a node's components. The binary that embeds this CLI implements them.
 #[async_trait(?Send)]
 pub trait NodeProgram {
     /// Runs a node until it is told to stop; `up` also makes a first twin and says what to type next.
@@ -128,10 +128,10 @@ pub trait NodeProgram {
     /// [`CliError`] with the part that failed and a next step.
     async fn run(&self, args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()>;
 
-    /// Checks the playbook history in `store`, that of the stopped node in `data_dir`.
+    /// Checks the playbook history in `store`, which belongs to the stopped node in `data_dir`.
     ///
     /// # Errors
-    /// [`CliError`] where the store cannot be read, or does not say what its playbook starts from.
+    /// [`CliError`] if the store cannot be read, or does not record the initial playbook.
     async fn check_playbook(
         &self,
         data_dir: &Path,
@@ -139,7 +139,7 @@ pub trait NodeProgram {
     ) -> Result<PlaybookCheck, CliError>;
 }
 
-/// What a started node says about itself: the document of `pagi run --json`.
+/// What a node reports once it has started: the output of `pagi run --json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Ready {
     /// libp2p peer id.
@@ -157,14 +157,14 @@ pub struct Ready {
     pub control: Option<String>,
     /// The control socket.
     pub socket: String,
-    /// Milliseconds from the start of the process's work to ready.
+    /// Startup time in milliseconds, until the node was ready.
     pub ready_ms: u64,
     /// The first twin, with `pagi up`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub twin_id: Option<String>,
 }
 
-/// Whether a multiaddr leads to the machine itself.
+/// Whether a multiaddr is a loopback address.
 pub fn is_loopback(address: &str) -> bool {
     address.starts_with("/ip4/127.") || address.starts_with("/ip6/::1/")
 }

@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use crate::{client::Client, render};
 
-/// Words by stem.
+/// Maps word stems back to readable words.
 #[derive(Debug, Default)]
 pub struct Spoken(BTreeMap<String, String>);
 
 impl Spoken {
-    /// Words of the built-in lists and of the node's tools.
+    /// Builds the map from the built-in word lists and the node's tools.
     pub async fn ask(client: &Client) -> Self {
         let tools: Vec<Tool> = client.get("/tools").await.unwrap_or_default();
         let texts = tools.iter().flat_map(|tool| {
@@ -46,7 +46,7 @@ impl Spoken {
         text
     }
 
-    /// What an entry of the playbook of this kind says: a sentence for what was learned, else the value.
+    /// Formats a playbook entry of this `kind`: a sentence for a case or bullet, otherwise the plain value.
     pub fn entry(&self, kind: &str, value: &Value) -> String {
         match kind {
             "case" if value["terms"].is_array() => self.case(value),
@@ -109,7 +109,7 @@ fn bullet(bullet: &Value) -> String {
     text
 }
 
-/// How often something helped and did not, where that was ever counted.
+/// The helpful and harmful counts as text; `None` if both are zero.
 fn tally(value: &Value) -> Option<String> {
     let number = |key: &str| value[key].as_u64().filter(|number| *number > 0);
     let parts: Vec<String> = [

@@ -1,10 +1,10 @@
 //! The command line of `pagi`, one file per group of commands, and what a data directory holds besides the
 //! store: settings, keys, swarms.
 //!
-//! `run` and `up` start a node, which the program brings ([`NodeProgram`]); every other command talks to a
+//! `run` and `up` start a node, which the binary provides ([`NodeProgram`]); every other command talks to a
 //! running node through `client`. A command prints its result to stdout: text for a person, or exactly one JSON
-//! document with `--json`. It exits with 0 on success, 2 on bad usage and 1 otherwise, then with one
-//! line for the cause and one for the next step on stderr.
+//! document with `--json`. It exits with 0 on success, 2 on bad usage and 1 otherwise. On failure it prints one
+//! line for the cause and one for the next step to stderr.
 
 mod act;
 mod agent;
@@ -255,7 +255,7 @@ pub fn main(program: &dyn NodeProgram) -> ExitCode {
     let cli = match Cli::try_parse_from(texts_last(std::env::args_os())) {
         Ok(cli) => cli,
         Err(error) => {
-            // Help, version or bad usage; a closed stdout or stderr changes nothing about it.
+            // Help, version or bad usage. A closed stdout or stderr does not affect the exit code.
             if error.use_stderr() && wants_json(std::env::args_os().skip(1)) {
                 return error::report(&bad_usage(&error).into(), true);
             }
@@ -270,7 +270,7 @@ pub fn main(program: &dyn NodeProgram) -> ExitCode {
     }
 }
 
-/// Puts texts that begin like an option and can be none, such as `- buy milk` from a list, behind all options.
+/// Moves arguments that start with `-` but cannot be options, such as `- buy milk`, after all options.
 fn texts_last(arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {
     let arguments: Vec<OsString> = arguments.collect();
     let is_text = |argument: &OsString| {
@@ -299,7 +299,7 @@ fn wants_json(mut arguments: impl Iterator<Item = OsString>) -> bool {
         .any(|argument| argument == "--json")
 }
 
-/// Bad usage as every other failure: the first line is the cause, the rest is help.
+/// Converts a clap usage error into a [`CliError`]. Its first line is the cause, the rest is help.
 fn bad_usage(error: &clap::Error) -> CliError {
     if error.kind() == clap::error::ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
         return CliError::usage(
@@ -336,12 +336,12 @@ fn start(cli: Cli, program: &dyn NodeProgram) -> anyhow::Result<()> {
         tokio::runtime::Builder::new_current_thread()
     };
     c_library::share_one_heap();
-    // Four are enough for a node, on machines with many cores too; each has memory of its own.
+    // Four worker threads are enough for a node, even with many cores, and each one costs memory.
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     builder.worker_threads(cores.min(4));
     let runtime = builder.enable_all().build()?;
     let result = runtime.block_on(dispatch(cli.command, &ctx, program));
-    // Nothing that is left (a blocking name look-up, a read of stdin) may keep the process alive.
+    // Leftover blocking tasks (a name lookup, a read of stdin) must not keep the process alive.
     runtime.shutdown_background();
     result
 }
@@ -396,7 +396,7 @@ async fn dispatch(
         Command::Mo(command) => mo::mo(command, ctx).await,
         Command::Ipfs(command) => tokio::select! {
             done = ipfs::ipfs(command, ctx) => done,
-            // What was half saved is removed as the command is dropped.
+            // Dropping the command's future removes partly saved files.
             Ok(()) = tokio::signal::ctrl_c() => Err(interrupted().into()),
         },
         Command::Events(args) => events::events(args, ctx).await,

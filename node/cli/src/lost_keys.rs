@@ -1,5 +1,4 @@
-//! A key that is lost must not be replaced in silence: the store knows whose node this is, and which
-//! twins live here.
+//! Detects lost keys, so that they are never silently replaced. The store records the node's DID and its twins.
 
 use std::path::Path;
 
@@ -12,7 +11,7 @@ use crate::CliError;
 /// The setting that holds the node's DID.
 const SETTING: &str = "node_did";
 
-/// Whether the keys of the node and of all twins that `store` names are in `data_dir`.
+/// Checks that `data_dir` has the keys of the node and of all twins that `store` names.
 ///
 /// # Errors
 /// [`CliError`] with the key that is missing and what to do.
@@ -39,10 +38,10 @@ pub fn missing(data_dir: &Path, store: &Store) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Remembers whose node this is, at its first start; later, the key must be the same.
+/// Records the node's DID at its first start. On later starts, checks that the DID is the same.
 ///
 /// # Errors
-/// [`CliError`] where the key is another one, or the store fails.
+/// [`CliError`] if the key has changed, or the store fails.
 pub async fn remember(store: &Store, did: &Did) -> Result<(), CliError> {
     match known(store)? {
         Some(known) if known == did.as_str() => Ok(()),
@@ -57,10 +56,10 @@ pub async fn remember(store: &Store, did: &Did) -> Result<(), CliError> {
     }
 }
 
-/// Whether the data in `store` can be that of the node `did`: it is, or no node has used it yet.
+/// Checks that `store` belongs to the node `did`, or that no node has used it yet.
 ///
 /// # Errors
-/// [`CliError`] where it is another's, or the store fails.
+/// [`CliError`] if it belongs to another node, or the store fails.
 pub fn fits(store: &Store, did: &Did) -> Result<(), CliError> {
     match known(store)? {
         Some(known) if known != did.as_str() => Err(CliError::new(

@@ -81,7 +81,7 @@ pub struct AddArgs {
     command: Vec<String>,
 }
 
-/// How often a waiting command looks at the servers.
+/// How often a waiting command polls the MCP servers' state.
 const POLL: Duration = Duration::from_millis(500);
 
 /// Runs a `pagi mcp` command.
@@ -145,7 +145,7 @@ pub fn variables(pairs: &[String]) -> Result<BTreeMap<String, String>, CliError>
     pairs.iter().map(|pair| variable(pair)).collect()
 }
 
-/// Paths as the node needs them, which works in another folder.
+/// Makes paths absolute, because the node has a different working directory.
 pub fn absolute(paths: &[PathBuf]) -> std::io::Result<Vec<PathBuf>> {
     paths.iter().map(std::path::absolute).collect()
 }
@@ -169,7 +169,7 @@ async fn add(
     client.post("/mcp/servers", request).await
 }
 
-/// At a terminal, waits until a login that has begun is over.
+/// At a terminal, waits for a pending login to finish.
 async fn await_login(
     client: &Client,
     mut server: McpServer,
@@ -194,7 +194,7 @@ async fn await_login(
     }
 }
 
-/// Joins the standard streams to the node's MCP server.
+/// Connects stdin and stdout to the node's MCP server.
 async fn serve(client: &Client) -> anyhow::Result<()> {
     let (mut from_node, mut to_node) =
         tokio::io::split(client.upgrade("/mcp", STDIO_UPGRADE).await?);

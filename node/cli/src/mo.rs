@@ -58,7 +58,7 @@ pub fn summary(view: &MoView) -> String {
     }
 }
 
-/// One of the election's details for a person: times and spans in words.
+/// Formats one election detail for display, with times and durations in words.
 fn told(key: &str, value: &Value, now: OffsetDateTime) -> (String, String) {
     match (key, value.as_u64()) {
         ("since_ms", Some(ms)) => {
@@ -73,7 +73,7 @@ fn told(key: &str, value: &Value, now: OffsetDateTime) -> (String, String) {
     }
 }
 
-/// A value for a person, the items of a list below each other.
+/// Formats a value for display, with one list item per line.
 fn list(value: &Value) -> String {
     match value {
         Value::Array(items) if items.is_empty() => "none".to_owned(),

@@ -56,7 +56,7 @@ struct Listed {
     installed: Vec<InUse>,
     available: Vec<Available>,
     servers: Vec<Server>,
-    /// What goals go to, where the node runs.
+    /// The engine that handles goals, if the node is running.
     engine: Option<String>,
     peers: Vec<PeerModels>,
 }
@@ -73,7 +73,7 @@ struct Available {
     #[serde(flatten)]
     model: &'static Known,
     bytes: u64,
-    /// The files as nodes give them to each other.
+    /// The CIDs under which nodes share the model's files.
     cids: Vec<String>,
 }
 
@@ -200,9 +200,9 @@ fn shown(ctx: &Context, listed: &Listed) -> String {
     text
 }
 
-/// Has a running node take up the changed settings; `None` where none runs.
+/// Asks the running node to reload the model settings; `None` if no node is running.
 async fn reload(ctx: &Context) -> Result<Option<ModelsView>, CliError> {
-    // The file that was changed is that of the data directory, whatever `--control` names.
+    // The changed file is in the data directory, so ask that directory's node even with `--control`.
     match ctx.local_client().post("/models/reload", &json!({})).await {
         Err(error) if error.is_node_down => Ok(None),
         view => view.map(Some),

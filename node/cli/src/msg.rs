@@ -22,11 +22,11 @@ use crate::{
     render::{self, Table},
 };
 
-/// What a research question is sent as.
+/// The message type of a research question.
 const PROPOSE: &str = "urn:pagi:coordinate-research/1.0/propose";
-/// What says that it is being worked on.
+/// The message type that accepts a research question.
 const ACCEPT: &str = "urn:pagi:coordinate-research/1.0/accept";
-/// What says that there will be no answer.
+/// The message type that declines a research question.
 const DECLINE: &str = "urn:pagi:coordinate-research/1.0/decline";
 
 /// `pagi msg …`.
@@ -238,7 +238,7 @@ fn listed(contacts: &Contacts) -> String {
     ])
 }
 
-/// Shows messages as they come, and never ends of itself.
+/// Shows messages as they arrive, until interrupted.
 async fn watch(client: &Client, twin_id: &str, ctx: &Context) -> anyhow::Result<()> {
     let id = encode(twin_id);
     let events = format!("/events?event_type=didcomm_received&twin_id={id}");
@@ -343,7 +343,7 @@ fn list_sent(ctx: &Context, sent: &[SentState]) -> String {
     table.render(ctx.width)
 }
 
-/// What became of a message, why, and when it is tried next.
+/// A sent message's delivery status, the reason for it, and the time of the next retry.
 fn state(message: &SentState, now: OffsetDateTime) -> String {
     let status = match message.status.as_str() {
         "queued" => "waiting",
@@ -357,7 +357,7 @@ fn state(message: &SentState, now: OffsetDateTime) -> String {
         .fold(status.to_owned(), |all, part| all + &part)
 }
 
-/// Where attached things are, as far as they are fetched.
+/// Lists each attachment's link, or notes that the attachment is inline.
 fn with(attachments: &[Value]) -> String {
     let links = attachments
         .iter()

@@ -1,4 +1,4 @@
-//! What a person calls those a log names by id or DID.
+//! Display names for the ids and DIDs in logs.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::{client::Client, render};
 pub struct Names(BTreeMap<String, String>);
 
 impl Names {
-    /// Names of this node, its twins, and the twins of others. What the node does not tell has none.
+    /// Fetches the names of this node, its twins and other nodes' twins. A failed request leaves its names out.
     pub async fn ask(client: &Client) -> Self {
         let node = client.get::<NodeInfo>("/status").await.ok();
         let twins: Vec<Twin> = client.get("/twins").await.unwrap_or_default();
@@ -27,7 +27,7 @@ impl Names {
         let mut names = BTreeMap::new();
         for twin in known {
             if let Some(name) = &twin.name {
-                // A stranger may take any name: its DID stays with it.
+                // A remote twin can claim any name, so show its DID too.
                 let name = format!(
                     "{} ({})",
                     render::clean_line(name),
@@ -53,7 +53,7 @@ impl Names {
         Self(names)
     }
 
-    /// What to call `id`: its name, or a DID in few columns, or itself.
+    /// The display name of `id`: its name if known, otherwise the shortened DID or `id` itself.
     pub fn of(&self, id: &str) -> String {
         match self.0.get(id) {
             Some(name) => name.clone(),

@@ -80,7 +80,7 @@ pub fn parameters(args: &[String], schema: Option<&Value>) -> Result<Value, CliE
     object(&pairs, schema)
 }
 
-/// `text` as JSON if it is JSON that keeps what was typed, as a string otherwise.
+/// Parses `text` as JSON if that loses nothing, otherwise keeps it as a string.
 fn guess(text: &str) -> Value {
     match serde_json::from_str::<Value>(text) {
         // An integer beyond 64 bits would lose digits as a number.

@@ -17,7 +17,7 @@ use crate::CliError;
 const VARIABLE: &str = "PAGI_PASSPHRASE";
 /// Longest passphrase, bytes.
 const MAX_BYTES: u64 = 4096;
-/// The variable that holds a command which prints one, such as one that asks the system's keyring.
+/// The variable that holds a command which prints the passphrase, for example from the system's keyring.
 const COMMAND: &str = "PAGI_PASSPHRASE_COMMAND";
 const NEXT: &str = "set PAGI_PASSPHRASE or PAGI_PASSPHRASE_COMMAND, give --passphrase-file FILE, or run it at a terminal to be asked";
 
@@ -35,13 +35,13 @@ impl Source {
             && command().is_none()
     }
 
-    /// Whether the node in `data_dir` cannot start unless somebody types.
+    /// Whether the node in `data_dir` needs its passphrase typed in to start.
     #[must_use]
     pub fn must_be_typed(&self, data_dir: &Path) -> bool {
         self.is_terminal() && KeyStore::needs_passphrase(&data_dir.join("keys"))
     }
 
-    /// The passphrase, asked for with `what` where somebody is there to ask.
+    /// Gets the passphrase. If no other source is set, prompts at the terminal with `what`.
     ///
     /// # Errors
     /// [`CliError`] where there is none.
@@ -60,7 +60,7 @@ impl Source {
         ask(what)
     }
 
-    /// A passphrase for something new: where a person is asked, twice.
+    /// Gets a new passphrase. At the terminal, it must be typed twice.
     ///
     /// # Errors
     /// [`CliError`] where there is none, it is too short, or the two differ.
@@ -83,7 +83,7 @@ fn command() -> Option<String> {
     std::env::var(COMMAND).ok().filter(|text| !text.is_empty())
 }
 
-/// What the user's own command prints. It may ask the user to unlock a keyring, and so has no deadline.
+/// Runs the user's passphrase command. There is no timeout, since it may ask the user to unlock a keyring.
 fn printed_by(command: &str) -> Result<Passphrase, CliError> {
     let failed = |why: String| {
         CliError::new(
@@ -180,7 +180,7 @@ pub fn open_keys(data_dir: &Path, source: &Source) -> Result<KeyStore, CliError>
     unlock_keys(data_dir, source).map(|(keys, _)| keys)
 }
 
-/// As [`open_keys`], with the passphrase that the keys are under, where they are under one.
+/// As [`open_keys`], but also returns the passphrase if the keys are encrypted.
 ///
 /// # Errors
 /// [`CliError`] with the next step.
@@ -198,7 +198,7 @@ pub fn unlock_keys(
     Ok((keys, passphrase))
 }
 
-/// A failure of the keys, with what to do about it.
+/// Converts a key error into a [`CliError`] with the next step.
 pub fn explain(error: &KeyError) -> CliError {
     let next = match error {
         KeyError::Locked => NEXT,

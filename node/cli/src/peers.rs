@@ -45,7 +45,7 @@ pub async fn peers(args: PeersArgs, ctx: &Context) -> anyhow::Result<()> {
     let network: NetworkView = match args.command {
         None => {
             let peers: Vec<Peer> = client.get("/peers").await?;
-            // The document is the list; the network has one of its own.
+            // The JSON output is only the peer list. `pagi peers network` prints the network's.
             if ctx.json {
                 return ctx.document(&peers);
             }
@@ -73,7 +73,7 @@ pub async fn peers(args: PeersArgs, ctx: &Context) -> anyhow::Result<()> {
     ctx.show(&network, || summary(&network, true))
 }
 
-/// What of the statistics stands beside the limits.
+/// The usage statistics that are shown next to the limits.
 const IN_USE: [&str; 26] = [
     "connections",
     "relayed",

@@ -30,7 +30,7 @@ use crate::{
 /// How long an import waits for the Master Orchestrator's judgement.
 const JUDGED_WITHIN: Duration = Duration::from_secs(10);
 
-/// Entries of a kind that an overview shows.
+/// Maximum number of entries of each kind in the overview.
 const MOST_SHOWN: usize = 10;
 
 /// `pagi playbook …`.
@@ -177,7 +177,7 @@ pub async fn playbook(
     }
 }
 
-/// The store of this data directory, where no node has it open and none is asked for by address.
+/// Opens the store of this data directory, unless a node has it open or `--control` is given.
 fn stopped_store(ctx: &Context) -> Result<Option<Store>, CliError> {
     if ctx.control.is_some() || !Store::exists(&ctx.data_dir) {
         return Ok(None);
@@ -192,7 +192,7 @@ fn stopped_store(ctx: &Context) -> Result<Option<Store>, CliError> {
     }
 }
 
-/// Offers a playbook as a twin, and looks what becomes of the artifact for a little while.
+/// Proposes a playbook on behalf of a twin, and waits briefly for the verdict on the artifact.
 async fn import(
     client: &Client,
     twin_id: &str,
@@ -215,7 +215,7 @@ async fn import(
     }
 }
 
-/// An artifact, once it is judged or a little while has passed.
+/// Polls an artifact until it is judged or [`JUDGED_WITHIN`] has passed.
 async fn judged(client: &Client, cid: &str) -> Result<ArtifactView, CliError> {
     let path = format!("/artifacts/{}", encode(cid));
     let end = tokio::time::Instant::now() + JUDGED_WITHIN;
@@ -244,7 +244,7 @@ fn imported(artifact: &ArtifactView) -> String {
     }
     let approve = format!("`pagi artifact approve {}`", line(&artifact.cid));
     match artifact.status {
-        // What one node wants to change for all others is not for the gates alone.
+        // One node's change for all others needs a person's approval; the gates alone are not enough.
         ArtifactStatus::Pending => pairs.push((
             "next",
             format!("a person runs {approve} on the node that `pagi mo status` names"),
@@ -265,7 +265,7 @@ fn difference(found: &PlaybookDiff, spoken: &Spoken) -> String {
     text
 }
 
-/// Changes, what goes with `-` and what comes with `+`.
+/// Formats changes as a diff: `-` for old values and `+` for new ones.
 pub fn difference_lines(changes: &[PlaybookChange], spoken: &Spoken) -> String {
     let line = render::clean_line;
     let mut text = String::new();
@@ -386,7 +386,7 @@ fn overview(view: &PlaybookView, spoken: &Spoken) -> String {
     )
 }
 
-/// How much of what was learned.
+/// Counts the learned entries of each kind.
 fn learned(learned: &Value) -> String {
     let size = |value: &Value| match value {
         Value::Array(items) => items.len(),

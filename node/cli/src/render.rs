@@ -141,7 +141,7 @@ impl Table {
             })
             .collect();
         let used: usize = widths.iter().map(|width| width + 2).sum();
-        // A cell cut to a few letters says nothing; then the line may rather wrap.
+        // A cell cut to a few letters is useless, so let the line wrap instead.
         let room = width
             .map(|width| width.saturating_sub(used))
             .filter(|room| *room >= 12);
@@ -163,7 +163,7 @@ impl Table {
     }
 }
 
-/// Names and values below each other, the values aligned; a value may have several lines.
+/// One name and value per row, with the values aligned. A value may have several lines.
 pub fn fields(pairs: &[(&str, String)]) -> String {
     let width = pairs
         .iter()
@@ -225,7 +225,7 @@ pub fn step_line(step: &Step, width: Option<usize>) -> String {
     format!("{lead}{}", paint(&detail)).trim_end().to_owned()
 }
 
-/// `n` of something, `what` being its name for one.
+/// Formats a count with its noun. `what` is the singular.
 pub fn count(n: usize, what: &str) -> String {
     match (n, what.strip_suffix('s')) {
         (1, _) => format!("1 {what}"),
@@ -282,7 +282,7 @@ pub fn until(ts: &str, now: OffsetDateTime) -> String {
     let (hour, minute, _) = then.to_hms();
     let left = (then - now).whole_seconds();
     let how_far = match u64::try_from(left) {
-        // "in 6 d 23 h" is how a week looks a second later, so an hour or more is rounded to the minute.
+        // Round an hour or more to the minute. Otherwise a week would read "in 6 d 23 h" a second later.
         Ok(left) if left + 30 >= 3_600 => format!("in {}", seconds(left + 30)),
         Ok(left) => format!("in {}", seconds(left)),
         Err(_) => format!("{} ago", seconds(left.unsigned_abs())),
@@ -290,7 +290,7 @@ pub fn until(ts: &str, now: OffsetDateTime) -> String {
     format!("{} {hour:02}:{minute:02} UTC, {how_far}", then.date())
 }
 
-/// A DID in few columns: its method and the ends of its key.
+/// Shortens a DID to its method and both ends of its key.
 pub fn short_did(did: &str) -> String {
     let did = clean_line(did);
     let Some(key) = did

@@ -138,7 +138,7 @@ pub(crate) async fn schedule(command: ScheduleCommand, ctx: &Context) -> anyhow:
     }
 }
 
-/// An RFC 3339 time as the clock of its zone shows it.
+/// Formats an RFC 3339 time as local time in its own zone.
 fn clock(at: &str) -> String {
     at.parse::<jiff::civil::DateTime>().map_or_else(
         |_| render::clean_line(at),

@@ -20,10 +20,10 @@ pub struct TwinArg {
 }
 
 impl TwinArg {
-    /// The twin that is meant.
+    /// The twin that the argument selects.
     ///
     /// # Errors
-    /// [`CliError`] when there is none, or more than one fits.
+    /// [`CliError`] when no twin matches, or more than one does.
     pub async fn resolve(&self, client: &Client) -> Result<Twin, CliError> {
         find(client, self.wanted.as_deref()).await
     }
@@ -50,7 +50,7 @@ impl OptionalTwinArg {
     }
 }
 
-/// The twin called `wanted`, or the one that is meant when none is named.
+/// The twin called `wanted`, or the default twin when none is named.
 ///
 /// # Errors
 /// As [`TwinArg::resolve`].

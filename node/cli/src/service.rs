@@ -16,7 +16,8 @@ use self::definition::{Definition, LABEL};
 use crate::{CliError, Context, key::PassphraseArg};
 
 const UNIT: &str = "pagi.service";
-/// What a service takes over from the shell. MCP servers are found by `PATH`; secrets do not belong in the file.
+/// Environment variables that the service inherits from the shell. `PATH` is needed to find MCP servers. Secrets
+/// are left out, since they do not belong in the service file.
 const INHERITED: [&str; 5] = [
     "PATH",
     "PAGI_LLM_URL",
@@ -45,7 +46,7 @@ pub enum ServiceCommand {
     Status,
 }
 
-/// systemd would ignore a limit that it cannot read.
+/// Validates a memory limit, because systemd would ignore one that it cannot parse.
 fn memory_size(text: &str) -> Result<String, &'static str> {
     let most = if text.ends_with('%') { 100 } else { u32::MAX };
     let number = text

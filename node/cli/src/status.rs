@@ -11,7 +11,7 @@ use serde_json::json;
 use super::{Context, mo, swarm_show::standing};
 use crate::render;
 
-/// What to do where this machine's clock is not that of other nodes.
+/// What to do when this machine's clock differs from other nodes' clocks.
 pub(super) const SET_THE_CLOCK: &str = "set it, for example with `timedatectl set-ntp true`: nodes that \
                                         are more than two minutes apart do not hear each other";
 
@@ -106,7 +106,7 @@ fn glance(node: &NodeInfo, swarm: &SwarmView, mo: &MoView, membership: &Membersh
         ])
 }
 
-/// Why the node, or some of its twins, do nothing now.
+/// Why the node, or some of its twins, are stopped.
 fn stops(node: Option<&str>, twins: &[KnownTwin]) -> String {
     let here = twins.iter().filter(|twin| twin.local);
     let whys: Vec<&str> = match node {
@@ -124,7 +124,7 @@ fn stops(node: Option<&str>, twins: &[KnownTwin]) -> String {
     stopped.collect::<String>() + &render::dim(next) + "\n"
 }
 
-/// That this machine's clock is off, and what to do.
+/// A warning that this machine's clock is off, and what to do.
 fn clock(difference: Option<&str>) -> String {
     let Some(difference) = difference else {
         return String::new();
@@ -133,7 +133,7 @@ fn clock(difference: Option<&str>) -> String {
     format!("{told}\n{}\n", render::dim(SET_THE_CLOCK))
 }
 
-/// What goals are given to, and the models that help.
+/// The engine that handles goals, and the helper models.
 fn thinking(node: &NodeInfo) -> String {
     match node.models.as_slice() {
         [] => node.inference.clone(),

@@ -2,7 +2,7 @@
 
 use pagi_store::StoreError;
 
-/// What to do about a store that does not open, or works no more.
+/// What to do about a store that does not open or has stopped working.
 pub fn store_advice(error: &StoreError) -> String {
     use std::io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem};
     let advice = match error {

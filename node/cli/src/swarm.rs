@@ -1,8 +1,8 @@
 //! `pagi swarm`.
 //!
-//! A swarm is made, joined and left in the data directory, whether or not a node runs on it; a node
-//! that runs goes on as it is until it is started again. Inviting and revoking take a running node,
-//! because its addresses belong into the invitation and the others must hear of a revocation.
+//! Creating, joining and leaving a swarm only change the data directory, whether or not a node is running. A
+//! running node is unaffected until it restarts. Inviting and revoking need a running node, because the invitation
+//! contains its addresses and the other nodes must be notified of a revocation.
 
 use std::path::Path;
 
@@ -196,7 +196,7 @@ pub async fn swarm(command: SwarmCommand, ctx: &Context) -> anyhow::Result<()> {
     }
 }
 
-/// This node's key, made where there is none yet.
+/// This node's key, created if it does not exist yet.
 fn identity(data_dir: &Path, passphrase: &Source) -> Result<SigningIdentity, CliError> {
     let seed = passphrase::open_keys(data_dir, passphrase)?.node_seed();
     seed.map(|seed| SigningIdentity::from_seed(&seed))
@@ -266,7 +266,7 @@ fn create(args: CreateArgs, data_dir: &Path) -> Result<KnownSwarm, CliError> {
     })?;
     let key = args.psk.then(|| {
         let mut key = [0; 32];
-        // Two UUIDs have twelve bits that are not random: more than enough are.
+        // Twelve bits of two UUIDs are fixed. The remaining random bits are more than enough.
         key[..16].copy_from_slice(&random());
         key[16..].copy_from_slice(&random());
         SwarmKey::new(key)
@@ -284,12 +284,11 @@ fn create(args: CreateArgs, data_dir: &Path) -> Result<KnownSwarm, CliError> {
     )
 }
 
-/// Checks a join string and makes its swarm the one this node belongs to from its next start on; in
-/// place of another one only with `switch`. `playbook` is what it starts from, where that is no starter.
+/// Validates a join string and makes its swarm this node's swarm from the next start. Replacing another swarm
+/// requires `switch`. `playbook` is the swarm's initial playbook, if that is not a starter.
 ///
 /// # Errors
-/// [`CliError`] where the string does not hold or would not let this node in, and where the node
-/// belongs to another swarm.
+/// [`CliError`] if the string is invalid or would not admit this node, or if the node belongs to another swarm.
 pub(crate) fn accept(
     link: &str,
     data_dir: &Path,
@@ -326,8 +325,8 @@ pub(crate) fn accept(
     swarms::enter(data_dir, KnownSwarm::from_ticket(ticket, playbook)?)
 }
 
-/// As [`accept`], for a node that is started with the same string each time: one that leads to the
-/// swarm it belongs to already need not hold any more, and then changes nothing.
+/// As [`accept`], for a node that is started with the same string each time. A string for the node's current swarm
+/// may have become invalid; it then changes nothing.
 ///
 /// # Errors
 /// As [`accept`].
@@ -345,13 +344,13 @@ pub fn accept_again(
     })
 }
 
-/// The swarm this node belongs to, unless that is a name alone. One whose file is damaged stands in
-/// nobody's way.
+/// The swarm this node belongs to, unless it is only configured by name. A damaged swarm file counts as no swarm,
+/// so that it blocks nothing.
 fn belongs_to(data_dir: &Path) -> Option<KnownSwarm> {
     swarms::current(data_dir).ok().flatten()
 }
 
-/// A swarm in a sentence: its name and its network, which no other swarm has.
+/// A swarm's name and its unique network name, for use in a sentence.
 fn named(swarm: &KnownSwarm) -> String {
     format!("{} ({})", swarm.block.genesis().name, swarm.network())
 }
@@ -432,7 +431,7 @@ pub(super) fn about(swarm: &KnownSwarm) -> String {
     format!("{admission}{key}")
 }
 
-/// What the holder of an invitation may do with it, for whoever hands it over.
+/// Describes an invitation's conditions, for the user who passes it on.
 fn conditions(invitation: &InvitationView) -> String {
     let mut text = match (&invitation.id, &invitation.expires_at) {
         (Some(id), Some(until)) => format!(

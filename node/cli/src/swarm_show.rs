@@ -1,4 +1,4 @@
-//! `pagi swarm show`: the swarm a node belongs to, and how it stands there.
+//! `pagi swarm show`: the swarm a node belongs to, and its membership status.
 
 use pagi_api::membership::{Membership, RefusedNode};
 use serde_json::json;
@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{render, swarms};
 
-/// Shows the swarm and how this node stands in it.
+/// Shows the swarm and this node's membership status.
 pub async fn show(ctx: &Context) -> anyhow::Result<()> {
     let chosen = swarms::current(&ctx.data_dir)?;
     let client = ctx.client()?;
@@ -98,7 +98,7 @@ fn members(membership: &Membership) -> String {
     render::fields(&pairs)
 }
 
-/// How a node stands in its swarm; of one that waits, why, and what to do about it.
+/// A node's membership status. If it is waiting for admission, also the reason and the next step.
 pub fn standing(membership: &Membership) -> String {
     let line = render::clean_line;
     match &membership.waiting {

@@ -122,7 +122,7 @@ async fn watch(client: &Client, id: &str, ctx: &Context) -> anyhow::Result<()> {
         let task = match news {
             TaskNews::Done(task) | TaskNews::Failed(task) => task,
             news => {
-                // A stream that was made again begins from the start.
+                // After a reconnect, the stream replays from the start.
                 let again =
                     matches!(news, TaskNews::Offered(_)) && std::mem::replace(&mut began, true);
                 if !ctx.json && !ctx.quiet && !again {
@@ -147,7 +147,7 @@ async fn watch(client: &Client, id: &str, ctx: &Context) -> anyhow::Result<()> {
     }
 }
 
-/// What to do about a task that failed, by why it did.
+/// The next step for a failed task, depending on why it failed.
 fn next_step(task: &SwarmTask) -> &'static str {
     let is = |why: TaskFailure| task.failure == Some(why);
     if is(TaskFailure::Cancelled) {
@@ -163,7 +163,7 @@ fn next_step(task: &SwarmTask) -> &'static str {
     }
 }
 
-/// News in a line; what is done about a failure has one of its own.
+/// Formats a task update as one line. A failed attempt gets a second line that says what happens next.
 fn line(news: &TaskNews) -> String {
     let clean = render::clean_line;
     match news {
@@ -284,7 +284,7 @@ fn status(status: TaskStatus) -> &'static str {
     }
 }
 
-/// Where another's task stands: a failure that the asker noted is one.
+/// The status of a task done for another node. The verdict `noted` means that the asker recorded a failure.
 fn work_status(task: &WorkedTask) -> String {
     match task.verdict.as_deref() {
         Some("noted") => "failed".to_owned(),
@@ -293,7 +293,7 @@ fn work_status(task: &WorkedTask) -> String {
     }
 }
 
-/// What there is to say of another's task.
+/// Describes a task done for another node: the first available of its goal, output and reason.
 fn of_work(task: &WorkedTask) -> &str {
     let known = [&task.goal, &task.output, &task.reason];
     known

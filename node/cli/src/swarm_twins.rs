@@ -68,7 +68,7 @@ fn list(width: Option<usize>, twins: &[KnownTwin]) -> String {
             twin.role.clone().unwrap_or_default(),
             match (twin.tools.len(), twins) {
                 (0, _) => String::new(),
-                // Most have the same ones, and many.
+                // Most twins have the same long list of tools, so show only the count.
                 (count, [_, _, ..]) => {
                     format!("{} [{}]", render::count(count, "tool"), twin.inference)
                 }

@@ -1,10 +1,10 @@
 //! The swarms a data directory knows, as files: they can be made, joined and left while no node runs.
 //!
-//! `swarms/NETWORK.swarm` (mode 0600, for it may hold a key) has the swarm's genesis, key, addresses
-//! and this node's invitation as the one string of a join ticket, and the block its playbook starts
-//! from. `swarms/current` names the one the node belongs to; without it the node belongs to the
-//! swarm its configuration names. A file is written beside its place, synced and renamed, so that a
-//! crash leaves the old one or the new one.
+//! `swarms/NETWORK.swarm` (mode 0600, since it may hold a key) contains a join ticket string and the block of the
+//! initial playbook. The ticket has the swarm's genesis, key and addresses, and this node's invitation.
+//! `swarms/current` names the swarm the node belongs to; without it the node belongs to the swarm its
+//! configuration names. Each write goes to a temporary file that is synced and renamed, so that a crash leaves
+//! either the old file or the new one.
 
 use std::{
     fs,
@@ -30,17 +30,17 @@ const EXTENSION: &str = "swarm";
 /// A swarm this node made or was invited to.
 #[derive(Clone)]
 pub struct KnownSwarm {
-    /// What the swarm is.
+    /// The swarm's genesis block.
     pub block: SwarmBlock,
-    /// Whom to dial.
+    /// The addresses to dial first.
     pub bootstrap: Vec<BootstrapAddress>,
     /// The swarm's pre-shared key.
     pub key: Option<SwarmKey>,
-    /// What lets this node in.
+    /// The invitation that admits this node.
     pub invitation: Option<Signed<Invitation>>,
-    /// What shows that this node holds the invitation, where that has a key.
+    /// The secret that proves this node holds the invitation, if the invitation has a key.
     pub secret: Option<SwarmKey>,
-    /// What its playbook starts from.
+    /// The swarm's initial playbook.
     pub playbook: Genesis,
 }
 
@@ -81,12 +81,11 @@ impl KnownSwarm {
         }
     }
 
-    /// What a ticket leads to. Its playbook starts from a starter, or from what is `given`, as for
+    /// The swarm that a ticket is for. Its initial playbook is a starter, or `given`, which is read as in
     /// [`founded_on`].
     ///
     /// # Errors
-    /// [`CliError`] where the ticket names a swarm without saying what it is, or one whose playbook
-    /// starts from something else.
+    /// [`CliError`] if the ticket lacks the swarm's genesis, or the swarm has a different initial playbook.
     pub fn from_ticket(ticket: JoinTicket, given: Option<&str>) -> Result<Self, CliError> {
         let SwarmRef::Block(block) = ticket.swarm else {
             return Err(CliError::new(
@@ -126,7 +125,7 @@ impl KnownSwarm {
         })
     }
 
-    /// Writes it down, durably.
+    /// Writes the swarm's file durably.
     ///
     /// # Errors
     /// [`CliError`] where the file cannot be written.
@@ -176,19 +175,19 @@ impl KnownSwarm {
     }
 }
 
-/// What the playbook of a swarm of this name starts from.
+/// The default initial playbook for a swarm of this name.
 ///
 /// # Errors
-/// [`CliError`] where the starter playbook does not hold, which is a fault of the program.
+/// [`CliError`] if the starter playbook is invalid, which is a bug.
 pub fn starter(name: &str) -> Result<Genesis, CliError> {
     Genesis::from_toml(name, pagi_playbooks::BASE).map_err(|error| starter_error(&error))
 }
 
-/// What the playbook of a swarm of this name starts from, if that is `playbook`: the name of a starter,
-/// or a TOML file as `pagi playbook export` writes it.
+/// The initial playbook for a swarm of this name, built from `playbook`: the name of a starter, or a TOML file as
+/// `pagi playbook export` writes it.
 ///
 /// # Errors
-/// [`CliError`] where it is neither, or cannot be a playbook.
+/// [`CliError`] if it is neither, or is not a valid playbook.
 pub fn founded_on(name: &str, playbook: &str) -> Result<Genesis, CliError> {
     let toml = match pagi_playbooks::starter(playbook) {
         Some(starter) => starter.to_owned(),
@@ -228,7 +227,7 @@ fn file(data_dir: &Path, network: &str) -> PathBuf {
     dir(data_dir).join(network).with_extension(EXTENSION)
 }
 
-/// The swarm this node belongs to, unless it belongs to one by its name alone.
+/// The swarm this node belongs to; `None` if the swarm is only configured by name.
 ///
 /// # Errors
 /// [`CliError`] where its file is missing or cannot be used.
@@ -287,11 +286,11 @@ pub fn find(data_dir: &Path, name: &str) -> Result<Option<KnownSwarm>, CliError>
         .find(|swarm| swarm.network() == name || swarm.block.id().to_string() == name))
 }
 
-/// Makes `swarm` the one this node belongs to from its next start on. Addresses of an earlier ticket
-/// are kept behind the new ones; an invitation is replaced only by another.
+/// Makes `swarm` this node's swarm from the next start. Addresses from an earlier ticket are kept after the new
+/// ones. An earlier invitation is kept unless `swarm` has one.
 ///
 /// # Errors
-/// [`CliError`] where it cannot be written down.
+/// [`CliError`] if the files cannot be written.
 pub fn enter(data_dir: &Path, mut swarm: KnownSwarm) -> Result<KnownSwarm, CliError> {
     let place = dir(data_dir);
     make_private(data_dir)
@@ -316,11 +315,10 @@ pub fn enter(data_dir: &Path, mut swarm: KnownSwarm) -> Result<KnownSwarm, CliEr
     Ok(swarm)
 }
 
-/// Makes a known swarm, named as for [`find`] or by a name that only it has, the one this node belongs
-/// to from its next start on.
+/// Makes a known swarm this node's swarm from the next start. `name` is as for [`find`], or a unique swarm name.
 ///
 /// # Errors
-/// [`CliError`] where none or several are called so, and as [`enter`].
+/// [`CliError`] if no swarm or several match, and as [`enter`].
 pub fn switch(data_dir: &Path, name: &str) -> Result<KnownSwarm, CliError> {
     const LIST: &str = "`pagi swarm list` shows the swarms this node made or joined";
     if let Some(swarm) = find(data_dir, name)? {
@@ -346,8 +344,8 @@ pub fn switch(data_dir: &Path, name: &str) -> Result<KnownSwarm, CliError> {
     }
 }
 
-/// Lets the node belong to the swarm its configuration names, from its next start on; `forget` also
-/// removes what is known of the one it leaves. Gives the one it leaves.
+/// Returns the node to the swarm its configuration names, from the next start. `forget` also removes the file of
+/// the swarm it leaves. Returns that swarm's network name.
 ///
 /// # Errors
 /// [`CliError`] where the files cannot be removed.

@@ -38,7 +38,7 @@ enum TokenCommand {
     },
 }
 
-/// Prints the control token, or manages those of others.
+/// Prints the control token, or manages other users' tokens.
 pub async fn token(args: TokenArgs, ctx: &Context) -> anyhow::Result<()> {
     let Some(command) = args.command else {
         let token = ctx.token()?;
@@ -75,7 +75,7 @@ pub async fn token(args: TokenArgs, ctx: &Context) -> anyhow::Result<()> {
     }
 }
 
-/// Tokens or phones for a person, or the text for `none`.
+/// A table of tokens or phones, or the text `none` if there are no holders.
 pub fn table(holders: &[Holder], none: &str, ctx: &Context) -> String {
     if holders.is_empty() {
         return none.to_owned();

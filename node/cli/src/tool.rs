@@ -168,7 +168,7 @@ pub async fn tool(command: ToolCommand, ctx: &Context) -> anyhow::Result<()> {
     }
 }
 
-/// A call that failed: where what is behind the tool is to blame, with where that is.
+/// If a call failed in the tool's server or module, sets the next step to point there.
 async fn explain(error: CliError, name: &str, client: &Client) -> CliError {
     if !matches!(error.status, Some(502 | 504)) {
         return error;
@@ -181,7 +181,7 @@ async fn explain(error: CliError, name: &str, client: &Client) -> CliError {
     }
 }
 
-/// What to look at where a tool's server or module fails; nothing for a tool of the node itself.
+/// What to check when a tool's server or module fails; `None` for a built-in tool.
 fn behind(tool: &ToolDefinition) -> Option<String> {
     let place = tool.plugin_url.trim_end_matches('/');
     if place.is_empty() {
@@ -200,13 +200,13 @@ fn behind(tool: &ToolDefinition) -> Option<String> {
 /// The parameters of a call of the tool `name`, read with its schema if the node lists the tool.
 ///
 /// # Errors
-/// [`CliError`] when the arguments are no parameters, or the node does not answer.
+/// [`CliError`] when the arguments are not valid parameters, or the node does not answer.
 pub async fn call_parameters(
     client: &Client,
     name: &str,
     args: &[String],
 ) -> Result<Value, CliError> {
-    // Bad usage is told before anything is asked of the node.
+    // Report bad usage before contacting the node.
     pairs::parameters(args, None)?;
     let tools: Vec<Tool> = client.get("/tools").await?;
     let found = tools.iter().find(|tool| tool.definition.name == name);

@@ -173,7 +173,7 @@ fn list(ctx: &Context, twins: &[Twin]) -> String {
     text
 }
 
-/// What a twin's state is, with what a stop makes of it.
+/// A twin's status, or `STOPPED` while it is stopped.
 fn state(twin: &Twin) -> &str {
     if twin.stopped.is_some() {
         "STOPPED"

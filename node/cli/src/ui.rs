@@ -51,7 +51,7 @@ pub async fn ui(args: UiArgs, ctx: &Context) -> anyhow::Result<()> {
     ctx.show(&login, || format!("Open this in your browser if it does not appear. It works once, within five minutes:\n{}", login.url))
 }
 
-/// Goes by a private file, since other users of the machine can read a command line.
+/// Opens `url` through a private redirect file, since other users of the machine can read a command line.
 fn open(url: &str, ctx: &Context) -> io::Result<()> {
     std::fs::create_dir_all(&ctx.data_dir)?;
     let (mut file, path) = (

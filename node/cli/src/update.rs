@@ -16,7 +16,7 @@ use crate::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// Two self-tests and the wait for health take at most this long.
+/// Timeout for switching versions. It covers two self-tests and the wait for the node to be healthy.
 const SWITCH_TIMEOUT: Duration = Duration::from_secs(420);
 
 /// `pagi update …`.
@@ -178,7 +178,8 @@ async fn roll_back(ctx: &Context) -> Result<UpdateStatus, CliError> {
     Ok(state.status())
 }
 
-/// Reads what a start reads. No node runs on the copy: it would send its mail and run its schedules a second time.
+/// Reads everything a node reads at start. No node is started on the copied data directory: it would send its
+/// messages and run its schedules a second time.
 async fn self_test(
     passphrase: &PassphraseArg,
     ctx: &Context,

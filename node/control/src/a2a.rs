@@ -1,4 +1,4 @@
-//! `/a2a`: the node as an A2A server. It has errors of its own, so it is not in the table of REST routes.
+//! `/a2a`: the node as an A2A server. A2A has its own error format, so this is not in the table of REST routes.
 
 use axum::{
     Extension, Json,
@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{extract, failure::Failure, rights::Caller, routes::Api, shield::OwnErrors};
 
-/// Where the server is; each twin has an address below it.
+/// The paths of the A2A server; each twin has an address below `/a2a`.
 pub(crate) const PATHS: [&str; 3] = ["/a2a", "/a2a/", "/a2a/{*rest}"];
 
 pub(crate) fn server(api: &Api) -> Result<&dyn A2aServer, ApiError> {
@@ -23,7 +23,7 @@ pub(crate) fn server(api: &Api) -> Result<&dyn A2aServer, ApiError> {
     server.ok_or_else(|| ApiError::Unavailable("this node speaks no A2A".into()))
 }
 
-/// Leaves nothing of a holder that was revoked: its name may go to somebody else.
+/// Deletes the A2A tasks of a revoked token, because its name may be given to somebody else.
 pub(crate) async fn forget(api: &Api, name: &str) -> Result<(), ApiError> {
     match api.node.a2a() {
         Some(server) => server.forget(name).await,
@@ -35,7 +35,8 @@ fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 
-/// How the caller knows this node. The guard has checked the host; a proxy in front says that it speaks TLS.
+/// The origin (scheme and host) that the caller used. The guard has checked the host; a reverse proxy signals TLS
+/// with `X-Forwarded-Proto`.
 pub(crate) fn origin(api: &Api, headers: &HeaderMap) -> String {
     let is_secure = text(headers, "x-forwarded-proto") == Some("https");
     let own = api.address.map(|address| address.to_string());
@@ -78,7 +79,7 @@ pub(crate) async fn serve(
             .to_owned(),
         body: extract::bytes(&parts.headers, body, &api).await?.into(),
     };
-    // On its own, so that a client that hangs up cannot cut a write in half.
+    // A separate task, so that a client that disconnects cannot interrupt a write.
     let node = api.clone();
     let answer = api
         .work

@@ -1,4 +1,4 @@
-//! What the control API is told at start, and what can keep it from starting.
+//! The configuration of the control API, and its startup errors.
 
 use std::{io, net::SocketAddr, path::PathBuf, time::Duration};
 
@@ -9,11 +9,11 @@ use crate::token::Token;
 pub struct ControlConfig {
     /// The TCP address; port 0 takes any free one. Loopback, unless `allow_remote` is set.
     pub tcp: Option<SocketAddr>,
-    /// The unix socket. Its directory must exist and should be its owner's alone.
+    /// The unix socket. Its directory must exist and should be accessible to its owner only.
     pub unix_socket: Option<PathBuf>,
     /// The token that TCP callers must show.
     pub token: Token,
-    /// Where named tokens and phones are kept. Without it they last until the server stops.
+    /// The file that stores named tokens and paired phones. Without it they last until the server stops.
     pub access_file: Option<PathBuf>,
     /// The largest request body, bytes.
     pub max_body_bytes: usize,
@@ -26,7 +26,7 @@ pub struct ControlConfig {
     pub allow_remote: bool,
     /// Connections served at the same time, for each listener; further ones wait.
     pub max_connections: usize,
-    /// How long things may take.
+    /// The timeouts.
     pub limits: Limits,
 }
 
@@ -49,17 +49,17 @@ impl ControlConfig {
     }
 }
 
-/// How long things may take.
+/// The timeouts of the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Receiving a request's head, from the moment the connection is ready for it; an idle
-    /// connection is closed after as long.
+    /// Timeout for receiving a request's head, counted from when the connection is ready for it. Also the idle
+    /// timeout of a connection.
     pub head: Duration,
-    /// Receiving a request's body. 408 beyond it.
+    /// Timeout for receiving a request's body (408).
     pub body: Duration,
-    /// Answering a request, streams aside. 504 beyond it; what the request began goes on.
+    /// Timeout for answering a request (504), except for streams. Work that the request started continues.
     pub answer: Duration,
-    /// Without progress in sending an answer. The connection is closed beyond it.
+    /// The connection is closed when sending a response makes no progress for this long.
     pub write: Duration,
     /// How often a silent event stream sends a comment, so that either side notices a dead peer.
     pub keep_alive: Duration,
@@ -132,7 +132,7 @@ pub enum ControlError {
 }
 
 impl ControlError {
-    /// What a user does about it.
+    /// The advice to show to the user.
     #[must_use]
     pub const fn next_step(&self) -> &'static str {
         match self {

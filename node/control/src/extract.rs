@@ -13,8 +13,8 @@ use serde_path_to_error::Segment as Step;
 
 use crate::{failure::Failure, routes::Api};
 
-/// How much beyond the limit is read and thrown away, so that a client that sends first and reads
-/// after sees the answer instead of a broken connection.
+/// An oversized body is read and discarded up to this multiple of the size limit. A client that sends everything
+/// before it reads then sees the response instead of a broken connection.
 const DRAIN_FACTOR: usize = 8;
 
 /// The one variable segment of a path.
@@ -60,7 +60,7 @@ impl<T: DeserializeOwned + Serialize> FromRequest<Api> for JsonObject<T> {
     }
 }
 
-/// As [`JsonObject`], and an empty body is as good as `{}`.
+/// Like [`JsonObject`], but an empty body counts as `{}`.
 pub(crate) struct MaybeObject<T>(pub(crate) T);
 
 impl<T: DeserializeOwned + Serialize + Default> FromRequest<Api> for MaybeObject<T> {
@@ -104,7 +104,7 @@ impl FromRequest<Api> for JsonText {
     }
 }
 
-/// The body, checked to be called JSON unless it is empty.
+/// Reads the body. Unless it is empty, its `Content-Type` must be JSON.
 async fn json_body(request: Request, api: &Api) -> Result<Bytes, Failure> {
     let (parts, body) = request.into_parts();
     let bytes = bytes(&parts.headers, body, api).await?;
@@ -114,7 +114,7 @@ async fn json_body(request: Request, api: &Api) -> Result<Bytes, Failure> {
     Ok(bytes)
 }
 
-/// A body, within the limits of size and time.
+/// Reads a body within the size limit and the timeout.
 pub(crate) async fn bytes(headers: &HeaderMap, body: Body, api: &Api) -> Result<Bytes, Failure> {
     let reading = read(headers, body, api.max_body_bytes);
     tokio::time::timeout(api.limits.body, reading)
@@ -164,8 +164,8 @@ async fn read(headers: &HeaderMap, body: Body, limit: usize) -> Result<Bytes, Fa
     }
 }
 
-/// `application/json` or any `+json`, uncompressed. Nothing else may be sent by a web page without
-/// asking first, so this too keeps pages out.
+/// Accepts `application/json` or any `+json`, uncompressed. A page of another origin cannot send these types
+/// without a CORS preflight, so this check also keeps such pages out.
 fn check_content_type(headers: &HeaderMap) -> Result<(), Failure> {
     let encoded = headers
         .get(header::CONTENT_ENCODING)
@@ -220,7 +220,7 @@ fn object<T: DeserializeOwned + Serialize>(value: &Value) -> Result<T, Failure> 
         }
         invalid(path, format!("is wrong: {message}"))
     })?;
-    // A derived struct also reads from an array, field by field in order; the API does not.
+    // serde also deserializes a derived struct from an array of its fields; the API rejects that.
     let back = serde_json::to_value(&typed)
         .map_err(|error| ApiError::Internal(format!("cannot write a request back: {error}")))?;
     match array_for_object(value, &back) {

@@ -9,7 +9,7 @@ use pagi_api::{ApiError, Code, Problem};
 /// The media type of a problem document.
 pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
 
-/// An error response. Besides what an [`ApiError`] can say, it can say what only HTTP knows.
+/// An error response: an [`ApiError`], or an error that is specific to HTTP.
 #[derive(Debug)]
 pub(crate) struct Failure(Problem);
 
@@ -34,7 +34,7 @@ impl Failure {
         self
     }
 
-    /// The caller's token does not reach that far. 403.
+    /// The caller's token lacks the rights for this. 403.
     pub(crate) fn not_granted(detail: String) -> Self {
         Self::from(ApiError::Forbidden(detail)).next("ask the node's owner for more rights")
     }
@@ -76,7 +76,7 @@ impl Failure {
         )
     }
 
-    /// The `Host` is not one this node goes by. 421.
+    /// The `Host` is not a name of this node. 421.
     pub(crate) fn misdirected(detail: impl Into<String>) -> Self {
         Self::http(
             StatusCode::MISDIRECTED_REQUEST,
@@ -86,7 +86,7 @@ impl Failure {
         )
     }
 
-    /// Any other status, in its standard words.
+    /// Any other status, with its standard reason phrase.
     pub(crate) fn plain(status: StatusCode) -> Self {
         let title = status.canonical_reason().unwrap_or("The request failed");
         let kind = title.to_ascii_lowercase().replace(' ', "-");

@@ -20,10 +20,10 @@ use tokio_util::sync::DropGuard;
 use crate::{failure::Failure, routes::Api, server::serve_friends, tls::local_address};
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
-/// How often binding is tried again: after a boot the network may come later than the node.
+/// The interval between attempts to bind: after a boot the network may come up later than the node.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// The listener's address and what closes it, while there is one.
+/// The listener's address and a guard that closes it on drop; `None` while it is closed.
 pub(crate) type FriendListener = Mutex<Option<(SocketAddr, DropGuard)>>;
 
 pub(crate) fn storage(api: &Api) -> Result<Arc<dyn Storage>, ApiError> {
@@ -52,7 +52,7 @@ pub(crate) async fn settle(api: &Api) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Listens for the friends there are.
+/// Opens the listener if there are friends. If binding fails, retries in the background.
 pub(crate) async fn start(api: Api) {
     let Err(error) = settle(&api).await else {
         return;
@@ -66,7 +66,7 @@ pub(crate) async fn start(api: Api) {
     }));
 }
 
-/// Listens first, so that no token is made for an address that cannot be served.
+/// Adds a friend. Binds first, so that no token is issued for an address that cannot be served.
 pub(crate) async fn add(api: &Api, friend: NewFriend) -> Result<FriendAccess, Failure> {
     let storage = storage(api)?;
     let wished = friend.listen.as_deref().map(str::parse).transpose();
@@ -75,7 +75,7 @@ pub(crate) async fn add(api: &Api, friend: NewFriend) -> Result<FriendAccess, Fa
     let mut open = api.friends.lock().await;
     let local = || SocketAddr::new(local_address().unwrap_or([127, 0, 0, 1].into()), 0);
     let before = storage.listen().await;
-    // "Any port" must not move the service away from the friends it has.
+    // Port 0 ("any port") must not move the service to a port that existing friends do not know.
     let moves = |to: &SocketAddr| to.port() != 0 || before.is_none_or(|at| at.ip() != to.ip());
     let mut address = wished.filter(moves).or(before).unwrap_or_else(local);
     let mut new = None;
@@ -117,7 +117,7 @@ async fn answer(State(api): State<Api>, request: Request) -> Response {
         token: bearer.map_or("", |(_, token)| token.trim()).to_owned(),
         body: body.into(),
     };
-    // A change runs to its end even if the friend hangs up.
+    // A change runs to completion even if the friend disconnects.
     let served = api.work.spawn(async move { storage.serve(request).await });
     let (status, body) = served.await.ok().flatten().unwrap_or((503, None));
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

@@ -1,13 +1,12 @@
 //! Who may call: `Host`, `Origin` and the bearer token.
 //!
-//! A loopback port is open to every program of every user of the machine, and through the user's
-//! browser to every web page. The token keeps the programs out. A page cannot read it, but a page
-//! whose name has been rebound to 127.0.0.1 would be of the same origin as the API, so the `Host`
-//! must be a name of this node; and no page of another origin has any business here, so a foreign
-//! `Origin` is refused before anything happens.
+//! A loopback port is open to every program of every user of the machine, and through the user's browser to every
+//! web page. The token keeps the programs out, and a page cannot read it. But with DNS rebinding to 127.0.0.1 a
+//! page would have the same origin as the API, so the `Host` must be a name of this node. A foreign `Origin` is
+//! refused before the request is handled.
 //!
-//! A few routes are open to everybody. Callers of those take turns, so that they cannot keep the node
-//! from its own work.
+//! A few routes need no token. Their callers are served one at a time, so that they cannot starve
+//! the node's own work.
 
 use std::{
     collections::BTreeMap,
@@ -32,14 +31,14 @@ use crate::{
     token::Token,
 };
 
-/// What a caller must show on one kind of listener.
+/// The access rules of one kind of listener.
 #[derive(Clone, Debug)]
 pub struct Guard {
     admits: Admits,
     hosts: Hosts,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) holders: Arc<Holders>,
-    /// The paths that need no token, each with one place for a caller.
+    /// The paths that need no token, each with a semaphore of one permit.
     open: BTreeMap<&'static str, Arc<Semaphore>>,
 }
 
@@ -54,7 +53,7 @@ enum Admits {
     Phones,
 }
 
-/// The names this node goes by.
+/// The host names and addresses of this node.
 #[derive(Clone, Debug, Default)]
 struct Hosts {
     names: Vec<String>,
@@ -111,18 +110,18 @@ impl Guard {
         !matches!(self.admits, Admits::Owner)
     }
 
-    /// The same guard with these paths free of the token.
+    /// The same guard, with no token required on these paths.
     pub(crate) fn with_open_paths(mut self, open: Vec<&'static str>) -> Self {
         let place = |path| (path, Arc::new(Semaphore::new(1)));
         self.open = open.into_iter().map(place).collect();
         self
     }
 
-    /// Waits for the turn of a caller that needs no token; for everybody else at once `None`. Who sends a
-    /// body may take long to do so, and gets no place that others wait for.
+    /// Waits for the permit of a path that needs no token. Returns `None` for other paths, and for methods other
+    /// than `GET`: sending a body may be slow, and must not block other callers.
     async fn turn(&self, method: &Method, path: &str) -> Option<SemaphorePermit<'_>> {
         let place = self.open.get(path).filter(|_| self.wants_token())?;
-        // Requests that came together on one connection would be answered in one go otherwise.
+        // Otherwise pipelined requests on one connection would all be answered without yielding.
         tokio::task::yield_now().await;
         if method != Method::GET {
             return None;
@@ -193,7 +192,7 @@ impl Hosts {
             .unwrap_or(&name);
         bare.parse::<IpAddr>().is_ok_and(|addr| {
             let addr = addr.to_canonical();
-            // Bound to every address, any literal will do: what is rebound is always a name.
+            // On a wildcard bind any IP literal is accepted: DNS rebinding always uses a name.
             addr.is_loopback() || self.any_addr || self.addrs.contains(&addr)
         })
     }
@@ -211,8 +210,7 @@ impl Hosts {
     }
 }
 
-/// The host the request is for. A target with an authority of its own counts beside the header, so
-/// they must agree.
+/// The host the request is for. If both the request target and the `Host` header name one, they must agree.
 fn host_of(uri: &Uri, headers: &HeaderMap) -> Result<Option<Authority>, Failure> {
     let header = match only(headers, &header::HOST)? {
         Some(host) => Some(host.parse::<Authority>().map_err(|_| {
@@ -244,7 +242,7 @@ fn bearer(headers: &HeaderMap) -> Result<&str, Failure> {
     }
 }
 
-/// The value of a header that may be there once.
+/// The value of a header that may occur at most once.
 fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Failure> {
     let mut values = headers.get_all(name).iter();
     let first = values.next();

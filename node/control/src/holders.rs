@@ -43,7 +43,7 @@ struct Stored {
 /// Everybody who was given access. A change is on disk before it takes effect.
 #[derive(Debug, Default)]
 pub(crate) struct Holders {
-    /// Held during a change, so that requests do not wait for the disk.
+    /// Locked during a change in place of `stored`, so that requests do not wait for the disk.
     file: tokio::sync::Mutex<Option<PathBuf>>,
     stored: Mutex<Stored>,
 }
@@ -111,7 +111,7 @@ impl Holders {
         Ok(())
     }
 
-    /// Makes a token: a phone's, if it was paired at an `endpoint`.
+    /// Creates a token. With an `endpoint`, it is the token of a phone that was paired there.
     pub(crate) async fn add(
         &self,
         grant: Grant,
@@ -135,7 +135,7 @@ impl Holders {
         .await
     }
 
-    /// Ends a token, with its streams and its logins.
+    /// Revokes a token, and ends its streams and its logins.
     pub(crate) async fn revoke(&self, kind: Kind, name: &str) -> Result<Holder, Failure> {
         let what = if kind == Kind::Phone {
             "phone"
@@ -174,7 +174,7 @@ impl Holders {
     }
 }
 
-/// After a crash the file is the old one or the new one.
+/// Replaces a file atomically: after a crash it has either the old or the new content.
 fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let draft = std::path::absolute(path.with_extension("tmp"))?;
     let _ = fs::remove_file(&draft);

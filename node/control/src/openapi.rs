@@ -177,7 +177,7 @@ fn query_parameters(schema: &Value) -> Vec<Value> {
         .map(|(name, property)| {
             let mut property = property.clone();
             let description = property["description"].take();
-            // A query leaves out what is not there and knows no null.
+            // A query omits absent parameters, so `null` is dropped from the type.
             let kind = match &property["type"] {
                 Value::Array(kinds) => kinds.first().cloned().unwrap_or_default(),
                 kind => kind.clone(),

@@ -24,7 +24,7 @@ use crate::{
     tls::{Endpoint, local_address},
 };
 
-/// How often binding is tried again: after a boot the network may come later than the node.
+/// The interval between attempts to bind: after a boot the network may come up later than the node.
 const RETRY: Duration = Duration::from_secs(10);
 
 /// The listener, while there is one.
@@ -69,7 +69,7 @@ async fn listen(api: &Api, mut endpoint: Endpoint) -> Result<Open, Failure> {
     })
 }
 
-/// Opens or closes the listener as needed, and says when to look again.
+/// Opens or closes the listener as needed, and returns when to check again.
 async fn settle(api: &Api) -> Option<Instant> {
     let mut open = api.phones.open.lock().await;
     match (api.holders.endpoint(), &*open) {
@@ -92,7 +92,7 @@ async fn settle(api: &Api) -> Option<Instant> {
     None
 }
 
-/// Listens for the phones that are paired, and looks after the listener from then on.
+/// Opens the listener if phones are paired, then manages it in the background.
 pub(crate) async fn start(api: Api) {
     let mut again = settle(&api).await;
     if again.is_some() {
@@ -113,7 +113,7 @@ pub(crate) async fn start(api: Api) {
     }));
 }
 
-/// Makes a pairing code, in place of an earlier one.
+/// Creates a pairing code, which replaces any earlier one.
 pub(crate) async fn offer(api: &Api, maker: Caller, wish: PairPhone) -> Result<Pairing, Failure> {
     let fits = |at: &Endpoint| {
         wish.address.is_none_or(|ip| ip == at.address.ip())

@@ -1,4 +1,4 @@
-//! Who calls, and whether a route is open to them.
+//! Who the caller is, and whether it may use a route.
 
 use axum::{
     RequestExt,
@@ -23,12 +23,12 @@ pub(crate) const ANY: &[Right] = &[];
 pub(crate) const READ: &[Right] = &[Right::Read];
 pub(crate) const ASK: &[Right] = &[Right::Ask];
 pub(crate) const APPROVE: &[Right] = &[Right::Approve];
-/// For doing directly what would wait for approval if a goal did it.
+/// The rights to do directly what a goal could do only after approval.
 pub(crate) const ACT: &[Right] = &[Right::Ask, Right::Approve];
 /// The name of a caller that uses the socket or the node's own token.
 pub(crate) const OWNER: &str = "owner";
 
-/// What a caller has shown.
+/// The kind of credential that a caller presented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Kind {
@@ -38,7 +38,7 @@ pub(crate) enum Kind {
     Phone,
 }
 
-/// Who sends a request. The guard adds it to all but those for open routes.
+/// The sender of a request. The guard attaches it to every request, except on open routes.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     pub(crate) grant: Grant,
@@ -63,7 +63,7 @@ impl Caller {
         self.grant.rights.contains(&right) || self.grant.rights.contains(&Right::Admin)
     }
 
-    /// Fails without `right`; `what` is the subject of the sentence that says so.
+    /// Fails unless the caller has `right`; `what` is the subject of the error message.
     pub(crate) fn require(&self, right: Right, what: &str) -> Result<(), Failure> {
         self.may(right).then_some(()).ok_or_else(|| {
             Failure::not_granted(format!(
@@ -103,10 +103,10 @@ fn was_revoked() -> ApiError {
     ApiError::Unauthorized("this token was revoked".into())
 }
 
-/// What a route asks of its callers.
+/// What a route requires of its callers.
 #[derive(Clone, Copy)]
 pub(crate) struct Needs {
-    /// All of these.
+    /// The caller must have all of these rights.
     pub(crate) rights: &'static [Right],
     pub(crate) scope: Scope,
 }
@@ -122,14 +122,14 @@ impl Needs {
     };
 }
 
-/// How a route treats a token for one twin.
+/// How a route treats a token that is limited to one twin.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// It is about the whole node, and refuses such a token.
+    /// The route concerns the whole node, and refuses such a token.
     Node,
-    /// Its path must name that twin.
+    /// The route's path must name that twin.
     Path,
-    /// Its handler keeps to that twin.
+    /// The route's handler enforces the limit.
     Handler,
 }
 
@@ -155,7 +155,7 @@ pub(crate) async fn authorize(
         }
         _ => {}
     }
-    // Otherwise a body that is held back would act after the revocation.
+    // Otherwise a client could delay its request body and so act after the revocation.
     let request = request.map(|body| until(caller.revoked.clone(), body, Err(was_revoked())));
     let response = next.run(request).await;
     if response.body().size_hint().exact().is_some() {
@@ -171,7 +171,7 @@ pub(crate) async fn authorize(
     Ok(response.map(|body| until(caller.revoked, body, last)))
 }
 
-/// `body`, but a revocation cuts it off with `last`.
+/// Streams `body`. On revocation the stream is cut off and ends with `last`.
 fn until(revoked: CancellationToken, body: Body, last: Result<String, ApiError>) -> Body {
     let chunks = body
         .into_data_stream()

@@ -1,4 +1,4 @@
-//! Listeners, connections, and their end.
+//! Listeners, connections, and shutdown.
 
 use std::{
     net::SocketAddr,
@@ -36,18 +36,18 @@ use crate::{
 /// Bounds on a request's head; hyper answers 431 beyond them.
 const MAX_HEADERS: usize = 64;
 const MAX_HEAD_BYTES: usize = 64 * 1024;
-/// Connections of phones served at the same time.
+/// Maximum concurrent connections on the listener for phones.
 const PHONE_CONNECTIONS: usize = 64;
-/// One host of the local network must not take all of them.
+/// Maximum concurrent phone connections per host, so that one host cannot take them all.
 const CONNECTIONS_PER_PHONE: usize = 12;
-/// Connections of friends served at the same time, and of one host, which may be a proxy for them all.
+/// Maximum concurrent connections on the listener for friends. The per-host limit below allows for a shared proxy.
 const FRIEND_CONNECTIONS: usize = 128;
 const CONNECTIONS_PER_FRIEND: usize = 48;
 
-/// How long to wait after a connection could not be accepted, mostly for want of file descriptors.
+/// The pause after `accept` fails, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// A running control API. Dropping it ends it at once; [`Control::shutdown`] ends it in order.
+/// A running control API. Dropping it stops it at once; [`Control::shutdown`] stops it gracefully.
 #[derive(Debug)]
 pub struct Control {
     tcp: Option<SocketAddr>,
@@ -203,12 +203,12 @@ async fn bind_tcp(
     Ok((listener, bound))
 }
 
-/// Turns one listener's connections into tasks. Each listener has places of its own, so that
-/// strangers on TCP cannot keep the owner off the unix socket.
+/// Turns one listener's connections into tasks. Each listener has its own connection limit, so that strangers on
+/// TCP cannot keep the owner off the unix socket.
 struct Acceptor {
     router: Router,
     tls: Option<TlsAcceptor>,
-    /// Most connections of one address.
+    /// Maximum concurrent connections per IP address.
     per_host: usize,
     closing: CancellationToken,
     work: Work,
@@ -218,7 +218,7 @@ struct Acceptor {
 
 impl Acceptor {
     async fn accept_tcp(self, listener: TcpListener) {
-        // Each connection holds the address of its caller.
+        // Each connection holds a clone of its caller's `Arc`, so the strong count shows whether it is open.
         let mut callers: Vec<Arc<SocketAddr>> = Vec::new();
         let mut closing = pin!(self.closing.cancelled());
         loop {
@@ -233,7 +233,7 @@ impl Acceptor {
                     }
                     let from = Arc::new(from);
                     callers.push(from.clone());
-                    // Small answers should not wait for more to come.
+                    // Disable Nagle's algorithm, so that small responses are not delayed.
                     let _ = stream.set_nodelay(true);
                     self.connected(stream, (place, from));
                 }
@@ -255,7 +255,7 @@ impl Acceptor {
         drop(file);
     }
 
-    /// Waits for a free place, then for a connection. `None` after a pause if accepting failed.
+    /// Waits for a free connection slot, then for a connection. If accepting fails, pauses and returns `None`.
     async fn in_a_free_place<C>(
         &self,
         accept: impl AsyncFnOnce() -> std::io::Result<C>,
@@ -302,7 +302,7 @@ async fn converse<S>(
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    // A caller that does not read would keep its place for ever.
+    // Without a write timeout, a client that does not read would hold its slot forever.
     let mut stream = TimeoutStream::new(stream);
     stream.set_write_timeout(Some(limits.write));
     let connection = http1::Builder::new()

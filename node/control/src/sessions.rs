@@ -1,7 +1,7 @@
-//! Logins to the web interface: a one-time code is exchanged for a token with its maker's rights.
-//! It lasts until logout, until its maker is revoked, or until the node stops.
+//! Logins to the web interface: a one-time code is exchanged for a token with the rights of the code's creator.
+//! The token lasts until logout, until the creator is revoked, or until the node stops.
 //!
-//! The token is no cookie, because a browser sends those to every port of a host.
+//! The token is not a cookie, because a browser sends cookies to every port of a host.
 
 use std::{
     sync::{Mutex, PoisonError},
@@ -16,7 +16,7 @@ use crate::{
 };
 
 pub(crate) const CODE_LIFETIME: Duration = Duration::from_secs(300);
-/// So many codes and so many tokens are kept for each user, the newest.
+/// Maximum number of codes, and separately of tokens, per user; the newest are kept.
 const MOST: usize = 32;
 
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! The outermost room: whatever happens inside, the client gets an answer in the API's form.
+//! The outermost layer: whatever happens inside, the client gets a response in the API's format.
 
 use std::panic::AssertUnwindSafe;
 
@@ -13,8 +13,8 @@ use pagi_api::ApiError;
 
 use crate::failure::{Failure, PROBLEM_JSON};
 
-/// Turns panics and foreign error responses into problem documents, and adds the headers that keep
-/// answers out of caches and from being taken for a web page.
+/// Turns panics and other error responses into problem documents, and adds the headers that prevent
+/// caching and content sniffing.
 pub(crate) async fn shield(request: Request, next: Next) -> Response {
     let method = request.method().clone();
     let response = match AssertUnwindSafe(next.run(request)).catch_unwind().await {
@@ -24,13 +24,13 @@ pub(crate) async fn shield(request: Request, next: Next) -> Response {
         ))
         .into_response(),
     };
-    // The template and not the path: ids and searches stay out of the log.
+    // Log the route template, not the path, so that ids and search terms stay out of the log.
     let route = response.extensions().get().map_or("-", MatchedPath::as_str);
     tracing::debug!(%method, route, status = response.status().as_u16(), "answered");
     with_safe_headers(as_problem(response))
 }
 
-/// Tells [`shield`], which stands before the routing, which route has answered.
+/// Tells [`shield`], which runs before routing, which route has answered.
 pub(crate) async fn name_route(
     route: Option<MatchedPath>,
     request: Request,
@@ -43,7 +43,7 @@ pub(crate) async fn name_route(
     response
 }
 
-/// Marks a response of another protocol, whose errors keep their form.
+/// Marks a response of another protocol, whose errors are not turned into problem documents.
 #[derive(Clone)]
 pub(crate) struct OwnErrors;
 

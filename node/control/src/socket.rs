@@ -1,5 +1,5 @@
-//! The unix socket's file: private from its first moment, taken over from a crashed node, never
-//! from a living one.
+//! The unix socket's file. It is private from its creation. A crashed node's file is replaced, but
+//! never that of a running node.
 
 use std::{
     fs::{self, DirBuilder, Permissions},
@@ -80,7 +80,7 @@ pub(crate) async fn bind(path: &Path) -> Result<(UnixListener, SocketFile), Cont
 fn bind_private(path: &Path) -> io::Result<(UnixListener, (u64, u64))> {
     let mut random = [0; 3];
     getrandom::fill(&mut random).map_err(|error| io::Error::other(error.to_string()))?;
-    // As short as can be: a socket's path may have some 100 bytes only.
+    // Keep the name short: a socket's path is limited to about 100 bytes.
     let nursery = path.with_file_name(format!(".c{}", hex::encode(random)));
     DirBuilder::new().mode(0o700).create(&nursery)?;
     let born = nursery.join("s");

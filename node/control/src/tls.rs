@@ -17,7 +17,7 @@ use sha2::{Digest, Sha256};
 use tokio_rustls::TlsAcceptor;
 
 const DAY: Duration = Duration::from_secs(86_400);
-/// Apple's systems take no server certificate that is valid for longer.
+/// The certificate's validity in days. Apple's systems reject server certificates that are valid for longer.
 const VALID_DAYS: u32 = 824;
 
 /// An address with a self-signed certificate for it and the key, both in PEM.

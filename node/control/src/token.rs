@@ -1,4 +1,4 @@
-//! The secret that opens the TCP side of the control API.
+//! The bearer token for the control API over TCP.
 
 use std::{
     fmt,
@@ -18,7 +18,7 @@ const HEX_CHARS: usize = RANDOM_BYTES * 2;
 #[derive(Clone)]
 pub struct Token(Arc<str>);
 
-/// Why there is no token.
+/// Why a token cannot be loaded or created.
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
     /// The file cannot be read or written.
@@ -47,13 +47,13 @@ pub enum TokenError {
         /// Its permission bits.
         mode: u32,
     },
-    /// The system gives no randomness.
+    /// The operating system's random number generator failed.
     #[error("the system gives no randomness: {0}")]
     Randomness(getrandom::Error),
 }
 
 impl Token {
-    /// The token in `path`, made at the first call.
+    /// Loads the token in `path`, creating the file if it does not exist.
     ///
     /// A new file has mode 0600 from the moment it exists, and is never written through a link or
     /// over another file.

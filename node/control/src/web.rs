@@ -1,4 +1,4 @@
-//! The files of the web interface, and its login. They hold nothing of the user's, so they need no token.
+//! The static files of the web interface, and its login. They contain no user data, so they need no token.
 
 use axum::{
     Json,
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::{extract::JsonObject, failure::Failure, routes::Api};
 
-/// Nothing from elsewhere runs in the page, and no other page can frame its buttons.
+/// The Content Security Policy: the page runs only its own code, and no other page can frame it.
 const POLICY: &str = "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 macro_rules! files {

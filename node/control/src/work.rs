@@ -1,4 +1,4 @@
-//! Work in flight: what goes on after its client has left, and how all of it ends.
+//! Work in flight: tasks that outlive their client's connection, and their shutdown.
 
 use std::{future::Future, sync::Arc, time::Duration};
 
@@ -23,7 +23,7 @@ pub(crate) struct Work {
 }
 
 impl Work {
-    /// Runs `task` to its end, or until the grace of a shutdown is over: then it gives `None`.
+    /// Runs `task` to completion. Gives `None` if a shutdown's grace period expires first.
     pub(crate) fn spawn<F>(&self, task: F) -> JoinHandle<Option<F::Output>>
     where
         F: Future + Send + 'static,
@@ -38,12 +38,12 @@ impl Work {
         self.closing.clone().cancelled_owned()
     }
 
-    /// The same as a token.
+    /// A token that is cancelled when the server begins to close.
     pub(crate) fn closing_token(&self) -> CancellationToken {
         self.closing.child_token()
     }
 
-    /// Ends the work: at once what waits for news, within `grace` the rest.
+    /// Ends streams at once, and gives all other tasks up to `grace` to finish.
     pub(crate) async fn close(&self, grace: Duration) {
         self.closing.cancel();
         self.tasks.close();
@@ -68,7 +68,7 @@ impl Work {
     }
 }
 
-/// Tells [`run_to_the_end`] that a request is under way: the time for its answer begins anew.
+/// Tells [`run_to_the_end`] that a request is making progress, which restarts its response timeout.
 #[derive(Clone, Default)]
 pub(crate) struct UnderWay(Arc<Notify>);
 
@@ -78,8 +78,8 @@ impl UnderWay {
     }
 }
 
-/// Lets a request that may change something run to its end even when its client disconnects (hyper
-/// drops a request's future then), and bounds how long an answer is waited for.
+/// Lets a request that may change something run to completion even if its client disconnects (hyper drops the
+/// request's future then), and applies the response timeout.
 pub(crate) async fn run_to_the_end(
     State(api): State<Api>,
     mut request: Request,

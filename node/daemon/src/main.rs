@@ -1,6 +1,6 @@
 //! The `pagi` program: the command line of `pagi-cli`, and the node it starts.
 //!
-//! `run` starts a node from its configuration; `adapters` joins its rooms.
+//! `run` starts a node from its configuration; `adapters` wires its components together.
 
 mod adapters;
 mod process;

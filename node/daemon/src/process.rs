@@ -15,14 +15,14 @@ use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Returns if this process is to run the node. Otherwise another build does, and this one ends with it.
+/// Returns if this process should run the node. Otherwise another build runs it, and this process ends with it.
 ///
 /// # Errors
-/// [`CliError`] where the record of updates cannot be used.
+/// [`CliError`] if the update record cannot be used.
 pub async fn choose_build(args: &RunArgs, ctx: &Context) -> Result<(), CliError> {
     let launch = Launch::of_this_process();
     if launch == Launch::Supervised {
-        // `kill -9` of the process that the user knows must free the data directory at once.
+        // `kill -9` of the launcher, the process the user sees, must free the data directory at once.
         #[cfg(target_os = "linux")]
         let _ =
             rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
@@ -35,7 +35,7 @@ pub async fn choose_build(args: &RunArgs, ctx: &Context) -> Result<(), CliError>
         Err(_) => Health::Silent,
     };
     let mut launcher = Launcher::new(&ctx.data_dir, args.passphrase.passphrase_file.as_deref());
-    // Signals cannot be released again, and Ctrl-C must still end a prompt for the passphrase.
+    // Signal handlers cannot be uninstalled, and Ctrl-C must still end a passphrase prompt.
     let switches = launcher.has_pending();
     let mut stop = if switches {
         StopSignals::catch()
@@ -50,7 +50,7 @@ pub async fn choose_build(args: &RunArgs, ctx: &Context) -> Result<(), CliError>
                 "try again, or move `updates` out of the data directory",
             )
         })?;
-        // From here on the node itself must show that it lives.
+        // From here on the node itself must feed the watchdog.
         drop(watchdog);
         match next {
             Next::Run if !switches => Ok(()),
@@ -90,13 +90,13 @@ fn exec(program: &Path, launch: Launch) -> CliError {
     )
 }
 
-/// The file of this program.
+/// The path of this program's executable.
 pub fn own_file() -> PathBuf {
     at_present(std::env::current_exe().unwrap_or_default())
 }
 
-/// The file to start again for the `program` that runs. Linux marks the path of one that was replaced, as by
-/// an upgrade: then it is what took its place. Where nothing did, what runs is started again.
+/// The executable to restart for the running `program`. Linux marks the path of a replaced file (after an
+/// upgrade, say) as deleted: then this is the replacement or, if there is none, the running image.
 fn at_present(program: PathBuf) -> PathBuf {
     let replaced = program.as_os_str().as_bytes().strip_suffix(b" (deleted)");
     let new = replaced.map(|path| PathBuf::from(OsStr::from_bytes(path)));
@@ -106,12 +106,12 @@ fn at_present(program: PathBuf) -> PathBuf {
         .unwrap_or_else(|| PathBuf::from("/proc/self/exe"))
 }
 
-/// Tells systemd that the node answers; see sd_notify(3).
+/// Tells systemd that the node is ready; see sd_notify(3).
 pub fn report_ready() {
     let _ = sd_notify::notify(&[NotifyState::Ready]);
 }
 
-/// Shows systemd's watchdog that tasks still run, until the result is dropped.
+/// Pings systemd's watchdog to show that tasks still run, until the returned handle is dropped.
 pub fn feed_watchdog() -> Option<AbortOnDropHandle<()>> {
     // WATCHDOG_PID is not compared: after an update the node is a child of the main process.
     let limit = Duration::from_micros(
@@ -129,11 +129,11 @@ pub fn feed_watchdog() -> Option<AbortOnDropHandle<()>> {
     })))
 }
 
-/// The signals that stop a node in order.
+/// The signals that shut a node down gracefully.
 pub struct StopSignals(Option<(Signal, Signal)>);
 
 impl StopSignals {
-    /// Catches them from now on.
+    /// Installs the signal handlers.
     pub fn catch() -> Self {
         Self(
             signal(SignalKind::terminate())

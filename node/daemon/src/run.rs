@@ -27,18 +27,17 @@ use crate::{
 /// The prototype's ports, bound with `--compat-ports`.
 const COMPAT_PORTS: [u16; 10] = [8000, 8002, 8003, 8004, 8005, 8006, 8007, 8008, 8010, 8083];
 
-/// The exit code of a node that was told twice to stop: that of a program ended by Ctrl-C.
+/// The exit code after a second stop signal: that of a program ended by Ctrl-C.
 const AT_ONCE: i32 = 130;
 
-/// A node that was stopped by a full disk starts again when it can write so many bytes.
+/// Bytes that a node stopped by a full disk must be able to write before it restarts.
 const ROOM: u64 = 16 * MIB;
 const MIB: u64 = 1024 * 1024;
-/// How often it is tried.
+/// Interval between checks for free disk space.
 const LOOK_FOR_ROOM: Duration = Duration::from_secs(5);
 
-/// Runs a node until it is told to stop, or can keep nothing any more; `up` also makes a first twin and
-/// says what to type next. Where the disk is full, at the start or later, the node stops, waits for room and
-/// starts again.
+/// Runs a node until it is told to stop or its store fails. `up` also creates a first twin and prints what to
+/// type next. If the disk is full, at startup or later, the node stops, waits for space and restarts.
 ///
 /// # Errors
 /// [`CliError`] with the part that failed and a next step.
@@ -66,7 +65,7 @@ pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
         Err(error) => return not_started(error, &ctx.data_dir).await,
     };
     let begun = async {
-        // Who can ask the node finds the twin that it is to have.
+        // Create the first twin before serving the API, so that every client finds it.
         let twin_id = match up {
             true => Some(first_twin(&running, args.twin_name.clone()).await?),
             false => None,
@@ -80,7 +79,7 @@ pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
             return not_started(error, &ctx.data_dir).await;
         }
     };
-    // Whoever reads that the node is ready may stop it at once.
+    // Catch signals first: a client may stop the node as soon as it reads that it is ready.
     let mut stop = StopSignals::catch();
     let welcomed = welcome(&running, &control, twin_id, start, ctx).await;
     process::report_ready();
@@ -109,7 +108,7 @@ pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
     };
     tokio::select! {
         () = running.stop(Some(control)) => {}
-        // What was acknowledged is on disk.
+        // Exiting at once is safe: every acknowledged write is on disk.
         _ = stop.signal() => std::process::exit(AT_ONCE),
     }
     drop(traces);
@@ -120,8 +119,8 @@ pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
     }
 }
 
-/// The invitation itself, or what is in the file that is named, or standard input for `-`: every user of the
-/// machine can read the arguments of a running program.
+/// The invitation: given directly, or read from the named file, or from standard input for `-`. The latter two
+/// exist because every user of the machine can read a running program's arguments.
 fn invitation(given: &str) -> Result<String, CliError> {
     let read = match given {
         "-" => io::read_to_string(io::stdin()),
@@ -136,10 +135,10 @@ fn invitation(given: &str) -> Result<String, CliError> {
     })
 }
 
-/// Ends with what kept the node from starting; where there is no room in `dir`, it waits for some instead.
+/// Returns the startup error, unless `dir` is out of space: then waits for space and restarts.
 async fn not_started(error: CliError, dir: &Path) -> anyhow::Result<()> {
     const USAGE: u8 = 2;
-    // A node that runs there already has the room.
+    // If another node already runs in `dir`, disk space is not the problem.
     let in_use = store_advice(&StoreError::InUse {
         dir: dir.to_owned(),
     });
@@ -149,8 +148,7 @@ async fn not_started(error: CliError, dir: &Path) -> anyhow::Result<()> {
     start_again(error.to_string(), dir, &mut StopSignals::catch()).await
 }
 
-/// Waits until there is room in `dir` and becomes the node anew, in the same process but with nothing left
-/// of what ran before.
+/// Waits until there is space in `dir`, then re-executes the program: the same process, with fresh state.
 ///
 /// # Errors
 /// [`CliError`] where the program cannot be started again.
@@ -173,22 +171,22 @@ async fn start_again(cause: String, dir: &Path, stop: &mut StopSignals) -> anyho
     Err(process::restart().into())
 }
 
-/// Whether there is too little room in `dir` for a node to start again. That is looked for again and again,
-/// and must not take the last room from others on the same disk.
+/// Whether `dir` has too little space for the node to restart. This is polled, so the check must not take the
+/// last free space from other programs on the disk.
 fn lacks_room(dir: &Path) -> bool {
     let free = rustix::fs::statvfs(dir).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     free.is_ok_and(|free| free < 2 * ROOM) || has_no_room(dir)
 }
 
-/// Whether a node has no room in `dir`. It is tried, for quotas count too, and so does the size that a file
-/// may have: the store grows to twice its own, and where that is not allowed, it would only fail again.
+/// Whether a node is out of space in `dir`. Writes a test file, because quotas and the file size limit count
+/// too: the store grows by doubling, and would only fail again if that is not allowed.
 fn has_no_room(dir: &Path) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     let path = dir.join("room.tmp");
     let store = fs::metadata(dir.join("pagi.redb")).map_or(0, |file| file.len());
     let fill = || -> io::Result<()> {
         let mut file = File::create(&path)?;
-        // What is not written takes no room.
+        // The unwritten part of the file is sparse and takes no space.
         file.set_len(2 * store + ROOM)?;
         let part = vec![0; 1024 * 1024];
         for _ in 0..ROOM / MIB {
@@ -201,7 +199,7 @@ fn has_no_room(dir: &Path) -> bool {
     filled.is_err_and(|error| matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge))
 }
 
-/// Says that the node is ready; with its first twin, what to do next as well.
+/// Prints that the node is ready and, given its first twin, what to do next.
 async fn welcome(
     running: &Running,
     control: &Control,
@@ -230,7 +228,7 @@ async fn welcome(
     };
     let pagi = ctx.program();
     match ctx.show(&ready, || greeting(&ready, &info, &membership, &pagi)) {
-        // The node is there for others than who reads this.
+        // Keep running if the output is closed: the node has other clients.
         Err(error) if error.is::<OutputClosed>() => Ok(()),
         shown => shown,
     }
@@ -261,7 +259,7 @@ async fn serve(data_dir: &Path, config: &Config, running: &Running) -> Result<Co
     let mut control = ControlConfig::new(token);
     control.access_file = Some(data_dir.join("access.json"));
     control.unix_socket = Some(data_dir.join(pagi_api::SOCKET_FILE));
-    // A proxy may hand on the name that others reach the node by.
+    // A proxy may forward the node's public host name.
     let domain = config.node.domain.split(':').next().unwrap_or_default();
     if !domain.is_empty() {
         control.extra_hosts.push(domain.to_owned());
@@ -293,7 +291,7 @@ async fn serve(data_dir: &Path, config: &Config, running: &Running) -> Result<Co
         })
 }
 
-/// The id of a twin of this node, which is made where there is none.
+/// The id of a twin of this node; creates one if there is none.
 async fn first_twin(running: &Running, name: Option<String>) -> Result<String, CliError> {
     let failed = |error: ApiError| {
         CliError::new(
@@ -316,7 +314,7 @@ async fn first_twin(running: &Running, name: Option<String>) -> Result<String, C
     Ok(twin.twin_id)
 }
 
-/// What a started node says to a person; `pagi` is how the program is called for it.
+/// The startup message for the user. `pagi` is the command that invokes this program.
 fn greeting(ready: &Ready, info: &NodeInfo, membership: &Membership, pagi: &str) -> String {
     let mut text = String::new();
     let mut line = |name: &str, value: &str| {
@@ -382,7 +380,7 @@ fn what_next(ready: &Ready, pagi: &str) -> String {
     text
 }
 
-/// How the keys are kept, and how to keep them better.
+/// How the keys are stored, with a hint to encrypt them if they are not.
 fn keys_line(kept: &str, pagi: &str) -> String {
     if kept == "encrypted" {
         return kept.to_owned();

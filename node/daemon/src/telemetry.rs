@@ -31,8 +31,8 @@ pub fn start(verbose: u8) -> Traces {
     let filter = EnvFilter::try_from_env("PAGI_LOG")
         .or_else(|_| EnvFilter::try_from_default_env())
         .unwrap_or_else(|_| EnvFilter::new(default));
-    // A second installation fails, which only happens where tests share a process. What cannot be
-    // written is not reported: that would go to stderr too, and end in a panic.
+    // Installing a second subscriber fails, which only happens when tests share a process. Write errors are not
+    // reported: the report would go to stderr too, and panic.
     let log = tracing_subscriber::fmt::layer()
         .log_internal_errors(false)
         .with_writer(std::io::stderr)

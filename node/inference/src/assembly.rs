@@ -11,9 +11,9 @@ use super::{
     written,
 };
 
-/// At most this much text is taken from one answer, bytes.
+/// Maximum text accepted from one answer, in bytes.
 const MAX_TEXT: usize = 256 * 1024;
-/// At most so many calls are taken from one answer.
+/// Maximum tool calls accepted from one answer.
 const MAX_CALLS: usize = 16;
 /// The fields of a tool call that are read.
 const KNOWN: [&str; 4] = ["index", "id", "type", "function"];
@@ -41,7 +41,7 @@ impl WantedCall {
         serde_json::from_str::<Map<String, Value>>(&self.arguments).is_ok()
     }
 
-    /// The call as it goes back to the server: some refuse a conversation in which parameters are no object.
+    /// The call as it is sent back to the server. Some servers reject arguments that are not a JSON object.
     fn echoed(&self) -> Value {
         let arguments = if self.is_whole() {
             &self.arguments
@@ -56,8 +56,8 @@ impl WantedCall {
         Value::Object(call)
     }
 
-    /// Whether a part with this id and name goes on with the call. Ollama gives all calls of an answer the
-    /// same index.
+    /// Whether a chunk with this id and name continues this call. Ollama gives all calls of an answer the same
+    /// index.
     fn goes_on(&self, id: Option<&str>, name: Option<&str>) -> bool {
         match id {
             Some(id) if !self.id.is_empty() => self.id == id,
@@ -66,13 +66,13 @@ impl WantedCall {
     }
 }
 
-/// Why an answer is not whole.
+/// Why an answer is incomplete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Broken {
     /// The server cut it off.
     #[error("the model came to its limit of tokens")]
     Limit,
-    /// The connection ended, or nothing came any more.
+    /// The connection ended or timed out.
     #[error("the model's server stopped in the middle of it")]
     Connection,
 }
@@ -80,23 +80,23 @@ pub enum Broken {
 /// One answer of a model.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Turn {
-    /// What it wrote for others to read.
+    /// The text meant for the user.
     pub text: String,
     /// The calls it asks for.
     pub calls: Vec<WantedCall>,
     /// It said that it did not reach the goal.
     pub unreached: bool,
-    /// Why it is not whole, where it is not.
+    /// Why the answer is incomplete, if it is.
     pub broken: Option<Broken>,
     /// Reasoning that the server wants back with the calls.
     pub(crate) more: Map<String, Value>,
-    /// Why the model was asked without the tools, where the server did not take them.
+    /// The server's error, if it rejected the tools and the model was asked without them.
     pub toolless: Option<String>,
     /// The models of other nodes that wrote it, one after the other.
     pub sources: Vec<String>,
     /// How long it took until the model wrote its first text.
     pub first_token: Option<Duration>,
-    /// The tokens, where the model counts them.
+    /// Token usage, if the model reports it.
     pub usage: Option<TokenUsage>,
 }
 
@@ -118,17 +118,17 @@ impl Turn {
 pub(super) struct Assembly {
     opening: Opening,
     text: String,
-    /// With their indices, in the order in which they came.
+    /// The tool calls with their indices, in order of arrival.
     calls: Vec<(u64, WantedCall)>,
-    /// There were more calls than are taken.
+    /// The answer had more than [`MAX_CALLS`] calls.
     full: bool,
     /// The server cut the answer off at a limit of tokens.
     cut: bool,
-    /// The server said that the answer is whole.
+    /// The server marked the answer as complete.
     ended: bool,
     chunks: usize,
     names: ToolNames,
-    /// The text may be calls that the server did not read, so it is not shown yet.
+    /// The text may be tool calls that the server did not parse, so it is not shown yet.
     kept_back: bool,
     usage: Option<TokenUsage>,
     pub(crate) more: Map<String, Value>,
@@ -144,17 +144,17 @@ impl Assembly {
         }
     }
 
-    /// Whether nothing of an answer has come.
+    /// Whether no chunk of the answer has arrived.
     pub(super) fn is_empty(&self) -> bool {
         self.chunks == 0
     }
 
-    /// Whether the model writes no reasoning that cannot be told from its answer.
+    /// Whether the model is known not to write reasoning without an opening tag.
     pub(super) fn is_plain(&self) -> bool {
         self.opening.plain
     }
 
-    /// The server says that the answer is whole.
+    /// Records that the server marked the answer as complete.
     pub(super) fn done(&mut self) {
         self.ended = true;
     }
@@ -203,7 +203,7 @@ impl Assembly {
         }
     }
 
-    /// Keeps what reasoning models want to see again beside the calls that it led to.
+    /// Collects the reasoning, which reasoning models expect to be sent back with their tool calls.
     fn add_reasoning(&mut self, part: &Value) {
         for name in REASONING {
             let room = self.more.get(name).map_or(0, |kept| kept.to_string().len());
@@ -238,7 +238,7 @@ impl Assembly {
                 .iter()
                 .rposition(|(at, call)| *at == index && call.goes_on(id, name));
             self.full |= known.is_none() && self.calls.len() >= MAX_CALLS;
-            // What goes on with a call that is not taken may look like more of the last one that is.
+            // Ignore all later chunks: those of a dropped call could be mistaken for more of the last kept call.
             if self.full {
                 return;
             }
@@ -257,7 +257,7 @@ impl Assembly {
                     call.more.insert(field.clone(), value.clone());
                 }
             }
-            // Some servers say the name again with each part.
+            // Some servers repeat the name in each chunk.
             if let Some(name) = name.filter(|name| *name != call.name) {
                 call.name.push_str(name);
             }
@@ -274,7 +274,7 @@ impl Assembly {
         }
     }
 
-    /// The answer, once nothing more comes.
+    /// Returns the assembled answer after the last chunk.
     pub(super) fn finish(&mut self, on_text: &mut (dyn FnMut(&str) + Send)) -> Turn {
         let rest = self.opening.finish();
         self.show(&rest, on_text);
@@ -283,7 +283,7 @@ impl Assembly {
             (false, false) => Some(Broken::Connection),
             (false, true) => None,
         };
-        // Of an answer without an end nobody knows what it was to be.
+        // An incomplete answer might have been reasoning, so it does not show that the model is plain.
         self.opening.plain &= broken.is_none() && !self.text.contains(THOUGHT);
         let mut text = std::mem::take(&mut self.text);
         let calls = std::mem::take(&mut self.calls).into_iter();

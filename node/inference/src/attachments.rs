@@ -1,18 +1,19 @@
-//! Files that come with a goal, as a model is given them. Pure.
+//! Formats a goal's attached files for a model. No I/O.
 
 use pagi_api::goal::Attachment;
 use serde_json::{Value, json};
 
-/// What a picture is taken to cost, tokens.
+/// Estimated cost of one picture, in tokens.
 const PICTURE_TOKENS: usize = 1500;
 
-/// The user's message with `goal`: text alone where there is no picture, for many servers take nothing else.
+/// The user message for `goal`. Its content is a plain string unless there is a picture, because many servers
+/// accept nothing else.
 #[must_use]
 pub fn message(goal: &str, attachments: &[Attachment]) -> Value {
     let (mut text, mut pictures) = (String::new(), Vec::new());
     for attachment in attachments {
         match attachment {
-            // As a JSON string, so that the file cannot end itself and go on as the user.
+            // Quoted as a JSON string, so that the file's content cannot break out and pose as the user.
             Attachment::Text {
                 name,
                 text: content,

@@ -1,4 +1,4 @@
-//! A model server and the model in the node, each as something that answers chat requests.
+//! Chat request backends for a model server and for the model in the node.
 
 use futures::{
     StreamExt, TryStreamExt,
@@ -13,7 +13,7 @@ use super::{
     server::{Answer, Server, complaint, words},
 };
 
-/// The parts of an answer. It ends without [`Part::Done`] where the connection did.
+/// The parts of an answer. The stream ends without [`Part::Done`] if the connection ended first.
 pub(super) type Streamed = BoxStream<'static, Result<Part, ModelError>>;
 
 /// An answer of a server that is being read.
@@ -29,7 +29,7 @@ impl Reading {
         loop {
             let part = self.answer.next().await?;
             if let Some(Part::Chunk(chunk)) = &part {
-                // What tells of an error in place of an answer, or of the rest of one.
+                // A chunk may carry an error instead of the answer, even mid-stream.
                 if let Some(complaint) = complaint(chunk) {
                     return Err(ModelError::Refused {
                         url: self.server.base.clone(),
@@ -41,7 +41,7 @@ impl Reading {
                     .take_if(|_| chunk.pointer("/choices/0").is_some());
                 return Ok(part);
             }
-            // A server that cannot stream may say nothing at all when it is asked to.
+            // A server that cannot stream may return nothing at all, so retry without streaming.
             let Some(mut request) = self.request.take() else {
                 return Ok(part);
             };
@@ -72,7 +72,8 @@ impl Completions for Server {
     fn complete(&self, request: Value, begun: String) -> Parts {
         let server = self.clone();
         let parts = async move {
-            // A server may take a begun answer as finished and add another; in Ollama the model's template decides.
+            // Restart instead of continuing `begun`: a server may treat a partial answer as finished and add
+            // another. In Ollama this depends on the model's template.
             let restart = stream::iter((!begun.is_empty()).then_some(Ok(Part::Restart)));
             Ok(restart.chain(server.parts(request).await?))
         };
@@ -83,7 +84,7 @@ impl Completions for Server {
     }
 }
 
-/// What another node learns of a failure. The server's address, and what it says of the key or the account, stay here.
+/// The failure as reported to a borrower. It omits the server's address and messages about the key or the account.
 fn for_borrower(error: ModelError) -> ModelFailure {
     tracing::info!(%error, "the model server gave no answer for another node");
     let is_about_tools = error.is_about_tools();
@@ -120,7 +121,7 @@ impl Completions for BuiltIn {
         let written = async move {
             let completion = models.text(move |language, stopped| {
                 let mut on_text = |text: &str| {
-                    // The reader may be gone; then `stopped` says so.
+                    // The receiver may have been dropped; `stopped` reports that.
                     let _ = texts.send(Ok(Part::Chunk(
                         json!({"choices": [{"delta": {"content": text}}]}),
                     )));

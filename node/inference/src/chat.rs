@@ -1,7 +1,7 @@
 //! A model that is asked in the form of the OpenAI chat completions API, streamed, with tool calls.
 //!
 //! Requests and answers are JSON values rather than types: servers differ in the fields they leave out, and a
-//! missing field must not cost an answer.
+//! missing field must not make an answer fail.
 
 use std::{
     sync::{
@@ -43,14 +43,14 @@ pub enum ModelError {
         /// The cause.
         cause: String,
     },
-    /// The server said no.
+    /// The server rejected the request.
     #[error("the model server at {url} refused: {cause}")]
     Refused {
         /// The server.
         url: String,
-        /// What it said.
+        /// The server's error message.
         cause: String,
-        /// The model has no room for the request.
+        /// The request exceeds the model's context window.
         is_too_long: bool,
     },
     /// The answer did not come in time.
@@ -68,7 +68,7 @@ pub enum ModelError {
     Malformed {
         /// The server.
         url: String,
-        /// The reason, for a person.
+        /// Human-readable cause.
         cause: String,
     },
     /// The URL or client configuration cannot be used.
@@ -107,7 +107,7 @@ impl ModelError {
 enum Backend {
     Server(Server),
     InNode(Models),
-    /// On so many other nodes.
+    /// On other nodes; the number is how many.
     Peers(usize, Arc<dyn Completions>),
 }
 
@@ -120,7 +120,7 @@ pub struct Question<'a> {
     pub tools: &'a [ToolInfo],
     /// The answer is to be JSON of this schema.
     pub schema: Option<&'a Value>,
-    /// The longest answer, tokens.
+    /// Maximum length of the answer, in tokens.
     pub max_tokens: Option<u32>,
 }
 
@@ -129,12 +129,11 @@ pub struct Question<'a> {
 pub struct ChatModel {
     backend: Backend,
     model: String,
-    /// The model is known to write no reasoning that cannot be told from its answer; see
-    /// [`Opening`](super::opening::Opening).
+    /// The model is known not to write reasoning without an opening tag; see [`Opening`](super::opening::Opening).
     plain: Arc<AtomicBool>,
-    /// At most so many turns with tool calls for one goal.
+    /// Maximum turns with tool calls per goal.
     pub max_turns: u32,
-    /// Let the planner step in while the model is away.
+    /// Use the planner while the model is unavailable.
     pub fall_back_to_planner: bool,
 }
 
@@ -176,7 +175,7 @@ impl ChatModel {
         })
     }
 
-    /// The model `config.model` as so many `lenders` lend it; `config.url` is not read.
+    /// The model `config.model`, borrowed from other nodes. `lenders` is their number; `config.url` is ignored.
     #[must_use]
     pub fn borrowed(
         config: &ModelConfig,
@@ -204,7 +203,7 @@ impl ChatModel {
         })
     }
 
-    /// What the catalogue says of the model, where it runs in a node.
+    /// The model's catalogue entry, if it runs in a node.
     #[must_use]
     pub fn known(&self) -> Option<&'static Known> {
         pagi_model::known(&self.model).filter(|_| !matches!(self.backend, Backend::Server(_)))
@@ -231,7 +230,7 @@ impl ChatModel {
         matches!(self.backend, Backend::Peers(..))
     }
 
-    /// The model as it is, without anything read out of its answers.
+    /// Raw access to the model, with no post-processing of its answers.
     #[must_use]
     pub fn completions(&self) -> Arc<dyn Completions> {
         match &self.backend {
@@ -265,7 +264,7 @@ impl ChatModel {
         self.ask(question, on_text).await
     }
 
-    /// As [`ChatModel::turn`], with more to say about the answer.
+    /// As [`ChatModel::turn`], with an optional schema and token limit for the answer.
     ///
     /// # Errors
     /// [`ModelError`].
@@ -282,7 +281,7 @@ impl ChatModel {
         let mut toolless = None;
         let mut parts = match self.parts(request(question.tools)).await {
             Err(error) if !question.tools.is_empty() && error.is_about_tools() => {
-                // Many models know no tools, and may answer all the same.
+                // Many models do not support tools but can still answer, so retry without them.
                 toolless = Some(error.to_string());
                 self.parts(request(&[])).await?
             }
@@ -329,7 +328,7 @@ impl ChatModel {
         })
     }
 
-    /// The answer to `request`, once the model has taken it.
+    /// The answer stream for `request`. Returns once the model has accepted the request.
     async fn parts(&self, request: Value) -> Result<Streamed, ModelError> {
         if let Backend::Server(server) = &self.backend {
             return server.parts(request).await;
@@ -379,8 +378,8 @@ impl Question<'_> {
     }
 }
 
-/// Estimated tokens that a tool takes in a request. JSON has more of them than prose of its length; on real tools
-/// this is about a tenth above what SmolLM2's small vocabulary needs.
+/// Estimated tokens that a tool takes in a request. JSON needs more tokens than prose of the same length. On real
+/// tools the estimate is about 10% above the count with SmolLM2's small vocabulary.
 pub fn offered_tokens(tool: &ToolInfo) -> usize {
     let text = function(tool, &ToolNames::default()).to_string();
     let words = text

@@ -1,15 +1,15 @@
-//! Characters beyond the first 65,536, such as most emoji, are two escapes in JSON (RFC 8259, section 7).
-//! Servers written in JavaScript may cut an answer between the two; a JSON reader refuses either half.
+//! Characters above U+FFFF, such as most emoji, are escaped in JSON as a surrogate pair (RFC 8259, section 7).
+//! Servers written in JavaScript may split a pair across chunks, and a JSON parser rejects either half alone.
 
-/// Joins halves that come in two parts of an answer; a half that stays alone is replaced.
+/// Joins surrogate pairs that are split across two chunks. A lone surrogate is replaced.
 #[derive(Debug, Default)]
 pub(super) struct Halves {
-    /// The first half that ended the last part, as its escape.
+    /// The escape of the high surrogate that ended the previous chunk.
     first: Option<String>,
 }
 
 impl Halves {
-    /// `json` with whole characters alone.
+    /// Returns `json` without lone surrogates.
     pub(super) fn join(&mut self, json: &str) -> String {
         let mut joined = String::with_capacity(json.len());
         let mut rest = json;
@@ -17,7 +17,7 @@ impl Halves {
             let (before, escape) = rest.split_at(at);
             joined.push_str(before);
             let Some(unit) = unit(escape) else {
-                // Another escape: both of its characters go together, lest `\\u` be taken for one.
+                // Another escape: copy both characters, so that `\\u` is not mistaken for a Unicode escape.
                 let end = escape
                     .char_indices()
                     .nth(2)
@@ -36,7 +36,7 @@ impl Halves {
                     joined.push_str(second);
                     rest = after;
                 }
-                // The end of the text: the other half may begin the next part.
+                // The JSON string ends here: the low surrogate may begin the next chunk.
                 0xd800..=0xdbff if after.starts_with('"') => self.first = Some(this.to_owned()),
                 0xdc00..=0xdfff => match self.first.take() {
                     Some(first) => {
@@ -54,7 +54,7 @@ impl Halves {
     }
 }
 
-/// The number of an escape such as `\ud83d` at the beginning of `text`.
+/// The UTF-16 code unit of an escape such as `\ud83d` at the beginning of `text`.
 fn unit(text: &str) -> Option<u16> {
     let digits = text.strip_prefix("\\u")?.get(..4)?;
     u16::from_str_radix(digits, 16).ok()

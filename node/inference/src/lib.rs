@@ -33,11 +33,11 @@ pub struct ModelConfig {
     pub model: String,
     /// Sent as a bearer token where set.
     pub api_key: Option<Zeroizing<String>>,
-    /// The longest silence of the server.
+    /// How long the server may send nothing before a request times out.
     pub timeout: Duration,
-    /// At most so many turns with tool calls for one goal.
+    /// Maximum turns with tool calls per goal.
     pub max_turns: u32,
-    /// Let the planner step in while the model is away.
+    /// Use the planner while the model is unavailable.
     pub fall_back_to_planner: bool,
 }
 

@@ -1,8 +1,8 @@
 //! Ollama's own API, `/api/chat`, as its `api/types.go` has it (0.13).
 //!
-//! Its `/v1` takes no size for the context: the server's default holds, often 4,096 tokens, and a longer
-//! conversation is cut without a word. Here each request asks for as much room as it needs. Requests and
-//! answers are translated from and to those of the chat completions API.
+//! Ollama's `/v1` API cannot set the context size. The server's default applies, often 4,096 tokens, and a longer
+//! conversation is silently truncated. Here each request asks for the context size it needs. Requests and answers
+//! are translated from and to those of the chat completions API.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +10,15 @@ use serde_json::{Map, Value, json};
 
 use crate::{attachments, tokens};
 
-/// Room for reasoning and answer, tokens.
+/// Context reserved for reasoning and the answer, in tokens.
 const FOR_THE_ANSWER: u64 = 4096;
-/// The room grows in such steps, tokens: for another size Ollama loads the model anew.
+/// The context size grows in steps of this many tokens, because Ollama reloads the model whenever it changes.
 const STEP: u64 = 4096;
 
 /// What is known of a model on an Ollama server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Ollama {
-    /// The longest context that the model takes, tokens, where it says so.
+    /// The model's maximum context length in tokens, if reported.
     pub(super) longest: Option<u64>,
 }
 
@@ -43,7 +43,7 @@ impl Ollama {
         }
     }
 
-    /// `request` of the chat completions API, for `/api/chat`.
+    /// Translates a chat completions `request` for `/api/chat`.
     ///
     /// # Errors
     /// [`TooLong`].
@@ -69,7 +69,7 @@ impl Ollama {
             "model": request["model"], "stream": request["stream"],
             "messages": messages(&request["messages"]),
             "options": {"num_ctx": room},
-            // What does not fit all the same is to be refused, not cut.
+            // If the request still does not fit, the server must reject it rather than truncate it.
             "truncate": false, "shift": false,
         });
         if let Some(tools) = request.get("tools") {
@@ -85,7 +85,7 @@ impl Ollama {
     }
 }
 
-/// Rather more tokens than any usual tokenizer makes of `text`.
+/// A high estimate of the tokens in `text`, above what common tokenizers produce.
 fn at_most(text: &str) -> usize {
     let tenths = text.chars().map(|c| match c {
         ' ' => 2,
@@ -98,7 +98,7 @@ fn at_most(text: &str) -> usize {
     tenths.sum::<usize>().div_ceil(10)
 }
 
-/// The messages, where parameters of calls are objects and results say the tool's name.
+/// Translates the messages for Ollama: call arguments become objects, and results get the tool's name.
 fn messages(messages: &Value) -> Vec<Value> {
     let mut names: BTreeMap<&str, &str> = BTreeMap::new();
     let mut translated = Vec::new();
@@ -140,7 +140,7 @@ fn messages(messages: &Value) -> Vec<Value> {
 /// A line of an answer as a chunk of the chat completions API. `calls` counts the calls before it.
 pub(super) fn chunk(line: &Value, calls: &mut u64) -> Value {
     let Some(message) = line.get("message") else {
-        // An error, in the same form there.
+        // An error, which has the same form in both APIs.
         return line.clone();
     };
     let mut delta = json!({"content": message["content"]});

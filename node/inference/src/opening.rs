@@ -1,5 +1,5 @@
-//! How an answer begins: with reasoning that its server did not take out, or with the words that say that
-//! the goal was not reached. Neither is for reading, so the beginning is held back until it is clear.
+//! The start of an answer may hold reasoning that the server did not strip, or the marker that the goal was not
+//! reached. Neither is meant for the user, so the start is buffered until it can be classified.
 
 /// What a model writes before its answer where it did not reach the goal.
 pub const UNREACHED: &str = "[GOAL NOT REACHED]";
@@ -10,8 +10,8 @@ pub(super) const THOUGHT: &str = "</think>";
 /// The beginning of one answer.
 #[derive(Default)]
 pub(super) struct Opening {
-    /// The model was seen to write no reasoning without its opening tag. Of one that may, nothing can be
-    /// shown before the closing tag or the end of the answer.
+    /// The model is known not to write reasoning without an opening tag. Otherwise nothing can be shown before the
+    /// closing tag or the end of the answer.
     pub(super) plain: bool,
     /// The answer began with [`UNREACHED`].
     pub(super) unreached: bool,
@@ -24,9 +24,9 @@ pub(super) struct Opening {
 enum Beginning<'a> {
     /// Too little is written to tell.
     Unclear,
-    /// With [`UNREACHED`], and then this.
+    /// With [`UNREACHED`], followed by this text.
     Marked(&'a str),
-    /// With what is to be read.
+    /// With ordinary text for the user.
     Plain,
 }
 
@@ -38,12 +38,12 @@ impl Opening {
         }
     }
 
-    /// How much is held back, bytes.
+    /// The size of the buffered text, in bytes.
     pub(super) fn held(&self) -> usize {
         self.held.len()
     }
 
-    /// Takes what was written next; gives what can be read by now.
+    /// Adds the next piece of text and returns what can be shown now.
     pub(super) fn take(&mut self, text: &str) -> String {
         if self.over {
             return text.to_owned();
@@ -52,7 +52,7 @@ impl Opening {
         self.release(false)
     }
 
-    /// The answer is over; gives the rest of it.
+    /// Ends the answer and returns the remaining text.
     pub(super) fn finish(&mut self) -> String {
         self.release(true)
     }
@@ -74,7 +74,7 @@ impl Opening {
         std::mem::take(&mut self.held).trim_start().to_owned()
     }
 
-    /// Whether no more reasoning can come.
+    /// Strips reasoning from the buffer. Returns whether no more reasoning can follow.
     fn drop_reasoning(&mut self, ended: bool) -> bool {
         let text = self.held.trim_start();
         let opened = text.starts_with(THINKING);
@@ -95,8 +95,8 @@ impl Opening {
     }
 }
 
-/// Looks for the letters of [`UNREACHED`], whatever stands between and around them; words alone, with
-/// nothing to set them off from what follows, may be the answer itself.
+/// Matches the letters of [`UNREACHED`], ignoring punctuation and spaces between and around them. If only spaces
+/// separate the words from the text that follows, they are treated as part of the answer.
 fn beginning(text: &str, ended: bool) -> Beginning<'_> {
     let mut letters = UNREACHED.chars().filter(char::is_ascii_alphabetic);
     let mut end = 0;

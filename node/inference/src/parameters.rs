@@ -1,4 +1,4 @@
-//! Has a small model write the parameters for one tool, after examples and under the tool's schema.
+//! Has a small model write the parameters for one tool, guided by examples and constrained by the tool's schema.
 
 use pagi_api::tools::ToolInfo;
 use pagi_model::spaced;
@@ -6,14 +6,14 @@ use serde_json::{Map, Value, json};
 
 use super::{ChatModel, ModelError, Question};
 
-/// More of a description is not shown, bytes.
+/// Maximum length of a description shown to the model, in bytes.
 const MAX_DESCRIPTION_BYTES: usize = 200;
-/// The longest parameters, tokens.
+/// Maximum length of the generated parameters, in tokens.
 const MAX_TOKENS: u32 = 400;
 
 impl ChatModel {
-    /// The parameters for a call of `tool` that does what `request` asks; the tool's examples are shown first. Those
-    /// that are `given` stay as they are. `None` where the model did not come to an end.
+    /// The parameters for a call of `tool` that does what `request` asks; the tool's examples are shown first. The
+    /// `given` parameters stay as they are. `None` if the model did not finish.
     pub async fn parameters(
         &self,
         tool: &ToolInfo,
@@ -57,7 +57,7 @@ fn with_given(schema: &Value, given: &Map<String, Value>) -> Value {
     schema.into()
 }
 
-/// What a model reads before it writes. It begins alike for all requests, so that it is read once.
+/// The prompt. Its prefix is the same for all requests, so that the model has to process it only once.
 fn conversation(tool: &ToolInfo, request: &str) -> Vec<Value> {
     let short = |text: &str| {
         text.split_at(text.floor_char_boundary(MAX_DESCRIPTION_BYTES))
@@ -77,7 +77,7 @@ fn conversation(tool: &ToolInfo, request: &str) -> Vec<Value> {
     }
     let say = |role: &str, text: &str| json!({"role": role, "content": text});
     let rules = "You fill in the parameters of a tool. Answer with JSON alone. Take all values from the request.";
-    // A tool's author wrote its description, so that gets none of the system's authority.
+    // The description comes from the tool's author, so it does not go into the system message.
     let mut messages = vec![
         say("system", rules),
         say("user", &about),

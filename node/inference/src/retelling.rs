@@ -1,10 +1,10 @@
-//! Text for a watcher who has seen the beginning of an answer that then starts again. Pure.
+//! Avoids showing streamed text twice when an answer restarts. No I/O.
 
-/// What the watcher has seen of the answer.
+/// The text of the answer that has been shown so far.
 #[derive(Default)]
 pub(super) struct Retelling {
     seen: String,
-    /// How much of that the present answer has said too, bytes.
+    /// How many bytes of `seen` the current answer has repeated.
     repeated: usize,
 }
 
@@ -14,7 +14,8 @@ impl Retelling {
         self.repeated = 0;
     }
 
-    /// What to show of the answer's next `text`: nothing twice, and a different answer whole on a new line.
+    /// Returns what to show for the next `text`. Repeated text is skipped; an answer that diverges is shown in
+    /// full on a new line.
     pub(super) fn take(&mut self, text: &str) -> String {
         let ahead = self.seen.get(self.repeated..).unwrap_or_default();
         if ahead.starts_with(text) {

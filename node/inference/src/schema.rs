@@ -1,10 +1,10 @@
-//! The schemas of tools, as strict servers take them. The node checks each call against the whole
-//! schema, so what a model is not told here lets nothing through.
+//! Adapts tool schemas so that strict servers accept them. The node checks each call against the full schema, so
+//! dropping a constraint here lets no invalid call through.
 
 use serde_json::{Value, json};
 
-/// What OpenAI refuses at the top of a schema, and the whole request with it; and names by pattern, which
-/// strict servers do not know.
+/// Keywords removed from the top level of a schema. OpenAI rejects the whole request for the first five, and
+/// strict servers do not support `patternProperties`.
 const NOT_AT_THE_TOP: [&str; 6] = [
     "anyOf",
     "oneOf",
@@ -13,12 +13,12 @@ const NOT_AT_THE_TOP: [&str; 6] = [
     "enum",
     "patternProperties",
 ];
-/// Each of these says what a value may be.
+/// Keywords that define a value's type.
 const TELLING: [&str; 6] = ["type", "anyOf", "oneOf", "allOf", "$ref", "const"];
-/// What a value may be of which nothing is said. A list would need a schema of its items.
+/// The types given to an unconstrained value. `array` is left out because it would need an `items` schema.
 const ANY: [&str; 4] = ["object", "string", "number", "boolean"];
 
-/// The parameters of a tool with `schema`.
+/// The version of a tool's parameter `schema` that is sent to the model.
 pub(super) fn parameters(schema: &Value) -> Value {
     let mut top = schema.as_object().cloned().unwrap_or_default();
     top.retain(|word, _| !NOT_AT_THE_TOP.contains(&word.as_str()));

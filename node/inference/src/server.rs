@@ -20,13 +20,13 @@ use super::{
     ollama::{self, Ollama},
 };
 
-/// The pause before a busy server is asked again; each further one is twice as long.
+/// Initial backoff before retrying a busy server; it doubles with each retry.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause.
+/// Maximum backoff between retries.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-/// How long a server may take to say what it is.
+/// Timeout for each request that probes whether the server is Ollama.
 const FOR_A_LOOK: Duration = Duration::from_secs(5);
-/// The longest answer that is not streamed, and the longest line, bytes.
+/// Maximum size of a non-streamed answer, and of one streamed line, in bytes.
 const MAX_DOCUMENT: usize = 8 * 1024 * 1024;
 
 /// A server of the chat completions API.
@@ -36,13 +36,13 @@ pub(super) struct Server {
     pub(super) base: String,
     /// The name of the model that is asked.
     pub(super) model: String,
-    /// The longest silence.
+    /// How long the server may send nothing before a request times out.
     patience: Duration,
-    /// What is known of the model where the server is an Ollama, once that was looked at.
+    /// Cached result of the Ollama probe: the model's details, or `None` for another kind of server.
     ollama: Arc<OnceCell<Option<Ollama>>>,
 }
 
-/// An answer as it comes.
+/// An answer that is being received.
 pub(super) struct Answer {
     response: Response,
     url: String,
@@ -53,19 +53,19 @@ pub(super) struct Answer {
     over: bool,
 }
 
-/// How an answer is written.
+/// The wire format of an answer.
 enum Form {
     /// One JSON document.
     Document,
     /// Events of a stream (SSE).
     Events(SseParser),
-    /// Ollama's own: a JSON document a line. What came of the next line, and the calls so far.
+    /// Ollama's format: one JSON document per line. Holds the incomplete line and the number of tool calls so far.
     Lines(Vec<u8>, u64),
 }
 
 impl Form {
-    /// Takes what came next and gives the documents that are whole by now; `None` where it can be read no
-    /// more.
+    /// Adds received bytes and returns the documents that are now complete; `None` if the stream cannot be parsed
+    /// any further.
     fn take(&mut self, bytes: &[u8]) -> Option<Vec<String>> {
         match self {
             Self::Document => None,
@@ -113,7 +113,7 @@ impl Server {
                 .connect_timeout(Duration::from_secs(5))
                 .redirect(reqwest::redirect::Policy::none())
                 .default_headers(headers.clone());
-            // The proxy of the environment leads away from this machine.
+            // A proxy from the environment would route a local request off this machine.
             if is_here(&base) {
                 builder.no_proxy()
             } else {
@@ -138,7 +138,7 @@ impl Server {
         self.base.trim_end_matches("/v1")
     }
 
-    /// What is known of the model, where the server is an Ollama.
+    /// The model's details, if the server is Ollama.
     pub(super) async fn ollama(&self) -> Option<Ollama> {
         let root = self.root();
         if root.len() == self.base.len() {
@@ -162,7 +162,7 @@ impl Server {
             let shown = shown.json::<Value>().await.unwrap_or_default();
             Ok(Some(Ollama::read(&shown)))
         };
-        // A server that is away is looked at again the next time.
+        // A failed probe is not cached, so an unreachable server is probed again next time.
         self.ollama
             .get_or_try_init(look)
             .await
@@ -171,7 +171,7 @@ impl Server {
             .flatten()
     }
 
-    /// Sends a request. A server that is busy, or still loads its model, is asked again.
+    /// Sends a request. Retries while the server is busy or still loading its model.
     ///
     /// # Errors
     /// [`ModelError`].
@@ -247,10 +247,10 @@ impl Answer {
         }
     }
 
-    /// The next part; none where the connection ended, or nothing came for too long.
+    /// The next part; `None` if the connection ended or timed out.
     ///
     /// # Errors
-    /// [`ModelError::Malformed`] for what is no JSON.
+    /// [`ModelError::Malformed`] for invalid JSON.
     pub(super) async fn next(&mut self) -> Result<Option<Part>, ModelError> {
         if matches!(self.form, Form::Document) && !self.over {
             return self.whole().await;
@@ -324,13 +324,13 @@ fn is_here(base: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// The pause a busy server asks for.
+/// The delay that a busy server requests in `Retry-After`.
 fn wanted_pause(response: &Response) -> Option<Duration> {
     let seconds = response.headers().get(RETRY_AFTER)?.to_str().ok()?;
     seconds.trim().parse().ok().map(Duration::from_secs)
 }
 
-/// The body of an error, as far as it is looked at.
+/// Reads a response body, stopping after about 64 KiB.
 async fn document(mut response: Response) -> String {
     const LOOKED_AT: usize = 64 * 1024;
     let mut body = Vec::new();
@@ -343,7 +343,8 @@ async fn document(mut response: Response) -> String {
     String::from_utf8_lossy(&body).into_owned()
 }
 
-/// Whether a refusal is about the length of the request. The status alone does not say: some give 400 for no credit.
+/// Whether the request was refused as too long. The status is not enough: some servers send 400 when out of
+/// credit.
 fn is_too_long(status: StatusCode, cause: &str) -> bool {
     let names_length = [
         "context length",
@@ -356,7 +357,7 @@ fn is_too_long(status: StatusCode, cause: &str) -> bool {
     status == StatusCode::PAYLOAD_TOO_LARGE || status == StatusCode::BAD_REQUEST && names_length
 }
 
-/// Whether the server may answer later: it has too much to do, or loads its model.
+/// Whether a retry may succeed: the server is overloaded or loading its model.
 fn is_busy(status: StatusCode, body: &str) -> bool {
     let spent = complaint_in(body).is_some_and(|said| said["type"] == "insufficient_quota");
     let later = [
@@ -366,7 +367,7 @@ fn is_busy(status: StatusCode, body: &str) -> bool {
     later.contains(&status) && !spent
 }
 
-/// What a refusal says.
+/// The error message of a refused request.
 fn refusal(status: StatusCode, body: &str) -> String {
     match complaint_in(body) {
         Some(complaint) => words(&complaint),
@@ -380,11 +381,12 @@ fn refusal(status: StatusCode, body: &str) -> String {
 
 fn complaint_in(body: &str) -> Option<Value> {
     let answer = serde_json::from_str::<Value>(body).ok()?;
-    // Servers on FastAPI say it under `detail`.
+    // FastAPI servers put the error under `detail`.
     complaint(&answer).or(answer.get("detail")).cloned()
 }
 
-/// What a server says went wrong: under `error`, with some in a list, and with older vLLM in the open.
+/// The error in a server's answer: under `error`, or at the top level in older vLLM. Some servers wrap the answer
+/// in a list.
 pub(super) fn complaint(answer: &Value) -> Option<&Value> {
     let answer = answer.get(0).unwrap_or(answer);
     match answer.get("error") {
@@ -393,7 +395,7 @@ pub(super) fn complaint(answer: &Value) -> Option<&Value> {
     }
 }
 
-/// The words of a complaint.
+/// The message text of a server's error.
 pub(super) fn words(complaint: &Value) -> String {
     let words = complaint.get("message").unwrap_or(complaint);
     words

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-/// The longest name.
+/// Maximum length of an offered name, in characters.
 const LONGEST: usize = 64;
 
-/// Names that every server takes, each for one tool.
+/// Unique tool names that every server accepts.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ToolNames {
-    /// By the name that is offered.
+    /// Maps each offered name to the tool's real name.
     own: BTreeMap<String, String>,
 }
 
@@ -17,7 +17,7 @@ impl ToolNames {
     /// For tools of these names.
     pub(super) fn new<'a>(tools: impl Iterator<Item = &'a str> + Clone) -> Self {
         let mut names = Self::default();
-        // A tool whose name can be offered keeps it, whatever the others are called.
+        // Valid names are assigned first, so that a renamed tool never takes one of them.
         let (plain, others): (Vec<&str>, Vec<&str>) =
             tools.partition(|name| plain_name(name) == *name);
         for name in plain.into_iter().chain(others) {

@@ -12,7 +12,7 @@ use super::{ChatModel, ModelError};
 const REQUEST: &str = "What is 17 times 23?";
 
 impl ChatModel {
-    /// Asks the model for a sum, in the way that goals use it.
+    /// Asks the model to call the calculator, the same way as for a goal.
     ///
     /// # Errors
     /// [`ModelError`].

@@ -1,8 +1,8 @@
-//! Tool calls that a model wrote into its answer, because its server does not read them.
+//! Tool calls that a model wrote as text in its answer, because its server does not parse them.
 
 use serde_json::{Deserializer, Value};
 
-/// What stands around such calls: of Qwen and Hermes, of Llama, of Mistral, and of Markdown.
+/// Markers around such calls, as used by Qwen and Hermes, Llama, Mistral, and Markdown.
 const AROUND: [&str; 6] = [
     "<tool_call>",
     "</tool_call>",
@@ -11,7 +11,7 @@ const AROUND: [&str; 6] = [
     "```json",
     "```",
 ];
-/// How an answer begins that may be a call; it is held back until that is clear.
+/// Prefixes of an answer that may be a tool call. Such an answer is buffered until that is decided.
 const BEGINNINGS: [&str; 6] = ["{", "[", "<tool_call>", "<|python_tag|>", "```json", "```"];
 
 /// A call: the tool's name, and its parameters as JSON.
@@ -24,7 +24,7 @@ pub(super) fn may_be_calls(text: &str) -> bool {
     !text.is_empty() && BEGINNINGS.iter().any(begins)
 }
 
-/// The calls that `text` consists of; `None` where it is anything else. `is_tool` knows the tools' names.
+/// Parses `text` as tool calls; `None` if it holds anything else. `is_tool` checks a tool's name.
 pub(super) fn calls(text: &str, is_tool: impl Fn(&str) -> bool) -> Option<Vec<Written>> {
     let mut bare = text.to_owned();
     for mark in AROUND {

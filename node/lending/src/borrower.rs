@@ -1,4 +1,4 @@
-//! The node that has no model.
+//! The borrowing side: a node that uses another node's language model.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -20,39 +20,39 @@ use crate::{
     wire::{Ask, Batch, MAX_BYTES, encode},
 };
 
-/// A lender that is silent for this long, three heartbeats, is left for another one.
+/// Timeout (three heartbeats) after which the borrower switches from a silent lender to another one.
 pub(crate) const TAKEOVER_AFTER: Duration = Duration::from_millis(1200);
-/// How long a lender is waited for when no other one answers. It covers dialling, and a relay that is changed.
+/// Timeout for a lender when no other one answers. It allows for dialling and for a change of relay.
 pub(crate) const LAST_RESORT_TIMEOUT: Duration = Duration::from_secs(15);
-/// The least time between two requests for one answer, or for a file: a node takes 100 a second from a peer.
+/// Minimum interval between requests for one answer or file: a node accepts 100 requests a second per peer.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(30);
-/// How long a node may take to say what it offers.
+/// Timeout for asking a node which models it offers.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a range of a file may take.
+/// Timeout for downloading one range of a file.
 const RANGE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The most bytes of one answer that are taken.
+/// Maximum size of one received answer, in bytes.
 const MAX_ANSWER_BYTES: usize = 16 * 1024 * 1024;
-/// Parts that wait for their reader.
+/// Maximum number of answer parts queued for the reader.
 const QUEUED_PARTS: usize = 64;
 
-/// The language model of other nodes. When one of them is lost, the next goes on with the answer.
+/// A language model borrowed from other nodes. If one lender fails, the next continues the answer.
 #[derive(Clone)]
 pub struct Borrower {
     link: Arc<dyn Link>,
     model: String,
-    /// The one that answered last is first: it has the conversation in its cache.
+    /// The lender that answered last comes first: it has the conversation in its cache.
     lenders: Arc<Mutex<Vec<Did>>>,
-    /// The longest silence of a model whose node is alive.
+    /// How long a reachable lender's model may produce no output.
     patience: Duration,
 }
 
-/// What the reader has got of an answer.
+/// The part of an answer that the reader has received so far.
 struct Received {
     reader: mpsc::Sender<Result<Part, ModelFailure>>,
     text: String,
-    /// There were chunks, so that a new beginning has to be said.
+    /// Chunks were passed on, so starting over requires a [`Part::Restart`].
     has_chunks: bool,
-    /// There was a part of a tool call, which no other model can go on with.
+    /// Part of a tool call was passed on. Another model cannot continue that.
     has_calls: bool,
 }
 
@@ -67,7 +67,7 @@ impl Received {
             Part::Restart => (self.text, self.has_chunks, self.has_calls) = Default::default(),
             Part::Done | Part::Source(_) => {}
         }
-        // A reader that is gone ends the whole answer.
+        // If the reader is dropped, the whole answer is cancelled.
         let _ = self.reader.send(Ok(part)).await;
     }
 }
@@ -80,7 +80,7 @@ pub(crate) fn text_of(part: &Part) -> Option<&str> {
     chunk.pointer("/choices/0/delta/content")?.as_str()
 }
 
-/// An answer that a lender keeps. Dropping this tells the lender to end it.
+/// An answer in progress on a lender. Dropping this tells the lender to stop it.
 struct Loan {
     link: Arc<dyn Link>,
     lender: Did,
@@ -91,7 +91,7 @@ impl Drop for Loan {
     fn drop(&mut self) {
         let (link, lender) = (self.link.clone(), self.lender.clone());
         let stop = encode(&Ask::Stop { id: self.id });
-        // Where this is lost, the lender gives the answer up by itself.
+        // If this request is lost, the lender abandons the answer after a timeout.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move { link.request(&lender, stop, OFFER_TIMEOUT).await });
         }
@@ -99,7 +99,7 @@ impl Drop for Loan {
 }
 
 impl Borrower {
-    /// Borrows `model` from `lenders`, and from no other node. A model may be silent for `patience`.
+    /// Borrows `model` from `lenders` only. `patience` is how long the model may produce no output.
     #[must_use]
     pub fn new(link: Arc<dyn Link>, model: &str, lenders: Vec<Did>, patience: Duration) -> Self {
         Self {
@@ -110,7 +110,7 @@ impl Borrower {
         }
     }
 
-    /// The nodes to ask, and how long to wait for each: those that are connected briefly, then all with patience.
+    /// The lenders to try, with timeouts: first the connected ones with a short timeout, then all with a long one.
     async fn attempts(&self) -> Vec<(Did, Duration)> {
         let lenders = self
             .lenders
@@ -159,7 +159,7 @@ impl Borrower {
         )))
     }
 
-    /// Has one lender write the answer, or the rest of it.
+    /// Streams the answer, or the rest of it, from one lender.
     async fn answer_by(
         &self,
         lender: &Did,
@@ -214,7 +214,7 @@ impl Borrower {
                         received.pass(part).await;
                         return Ok(());
                     }
-                    // Who answers is not for a lender to say.
+                    // A lender must not be able to claim who is answering.
                     Part::Source(_) => {}
                     part => received.pass(part).await,
                 }
@@ -241,7 +241,7 @@ impl Borrower {
         }
     }
 
-    /// The parts from `from` on. The last resort is asked again while its connection may come back.
+    /// Fetches the parts from index `from`. A last-resort lender is retried until `timeout`, as it may reconnect.
     async fn next_batch(
         &self,
         loan: &Loan,
@@ -298,7 +298,7 @@ impl Completions for Borrower {
     }
 }
 
-/// What `node` offers this one; `None` where it does not say.
+/// The models that `node` offers to this node; `None` if it gives no valid reply.
 pub async fn offer_of(link: &dyn Link, node: &Did) -> Option<PeerModels> {
     let reply = link.request(node, encode(&Ask::Offer), OFFER_TIMEOUT).await;
     let offer: PeerModels = serde_json::from_slice(&reply.ok()?).ok()?;
@@ -309,10 +309,11 @@ pub async fn offer_of(link: &dyn Link, node: &Did) -> Option<PeerModels> {
     })
 }
 
-/// The next bytes of a model's file from `node`, unchecked; none beyond its end or where the node lacks it.
+/// Fetches the next range of a model file from `node`, unverified. Empty past the end of the file, or if the node
+/// does not have it.
 ///
 /// # Errors
-/// Why the node did not reply, for people.
+/// A human-readable reason why the node did not reply.
 pub async fn file_range(
     link: &dyn Link,
     node: &Did,

@@ -1,4 +1,4 @@
-//! The node that has the model.
+//! The lending side: a node that lets other nodes use its language model.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -25,20 +25,20 @@ use crate::{
     wire::{Ask, Batch, MAX_BYTES, encode},
 };
 
-/// Answers that are written at the same time for one node.
+/// Maximum number of answers generated concurrently for one borrower.
 pub(crate) const MAX_ANSWERS_PER_NODE: usize = 2;
-/// The same for all nodes together.
+/// Maximum number of answers generated concurrently for all borrowers together.
 const MAX_ANSWERS: usize = 4;
-/// Answers of one node that are kept, with those that have ended.
+/// Maximum number of answers stored per borrower, including finished ones.
 const MAX_KEPT_PER_NODE: usize = 16;
-/// An answer that nobody asked about for this long is ended and forgotten.
+/// An answer that is not polled for this long is stopped and discarded.
 pub(crate) const ABANDONED_AFTER: Duration = Duration::from_secs(20);
-/// The most bytes of one answer, as it is sent.
+/// Maximum encoded size of one answer, in bytes.
 const MAX_ANSWER_BYTES: usize = 8 * 1024 * 1024;
-/// The most bytes of model files that all other nodes together get in a day, so that none can use up the line.
+/// Maximum bytes of model files served per day to all nodes together, so that none can exhaust the bandwidth.
 pub(crate) const MAX_FILE_BYTES_PER_DAY: u64 = 8 * 1024 * 1024 * 1024;
 pub(crate) const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// What a borrower may set in a request. It chooses neither the model nor anything else of the server.
+/// The request fields a borrower may set. It cannot choose the model or any other server setting.
 const BORROWER_FIELDS: [&str; 4] = ["messages", "tools", "response_format", "max_tokens"];
 
 /// A model that can be lent.
@@ -46,25 +46,25 @@ const BORROWER_FIELDS: [&str; 4] = ["messages", "tools", "response_format", "max
 pub struct Lent {
     /// Its name.
     pub name: String,
-    /// What answers.
+    /// The model that generates the answers.
     pub model: Arc<dyn Completions>,
 }
 
 /// The models of the node that lends.
 #[async_trait]
 pub trait LocalModels: Send + Sync {
-    /// The language model that runs on this node or that it has a server for.
+    /// The language model that this node runs itself or reaches through a server.
     ///
     /// # Errors
-    /// Why there is none now, for people.
+    /// A human-readable reason why no model is available now.
     fn lendable(&self) -> Result<Lent, String>;
     /// Whether the node's kill switch is pulled.
     fn is_stopped(&self) -> bool;
-    /// The names of the models whose files other nodes may take.
+    /// The names of the models whose files other nodes may download.
     fn shared(&self) -> Vec<String>;
-    /// Where one of those files is.
+    /// The path of the shared model file with this CID.
     fn shared_file(&self, cid: &str) -> Option<PathBuf>;
-    /// `model` has written for `borrower`, with about so many bytes both ways.
+    /// Reports that `borrower` used `model`. `bytes` is the approximate size of request and answer together.
     async fn lent(&self, borrower: &Did, model: &str, bytes: usize);
 }
 
@@ -74,15 +74,15 @@ pub struct Lender {
     models: Arc<dyn LocalModels>,
     borrowers: watch::Sender<BTreeSet<Did>>,
     answers: Mutex<HashMap<(Did, Uuid), Arc<Answer>>>,
-    /// When the day began, and how many bytes of files were given since.
+    /// The start of the current quota day, and the bytes of files served since then.
     pub(crate) given: Mutex<(Instant, u64)>,
 }
 
-/// An answer that is written, or waits to be fetched.
+/// An answer that is being generated, or waiting to be fetched.
 struct Answer {
-    /// All of it so far.
+    /// Everything generated so far.
     written: watch::Sender<Batch>,
-    /// Notified whenever the borrower asks about it.
+    /// Notified whenever the borrower polls the answer.
     asked: Notify,
     stop: Notify,
 }
@@ -120,7 +120,7 @@ impl Answer {
         }
     }
 
-    /// Keeps what the model writes, up to its end.
+    /// Buffers the model's output until it ends.
     async fn write(&self, mut parts: Parts) -> Result<(), ModelFailure> {
         let (mut bytes, mut is_finished) = (0, false);
         while let Some(part) = parts.next().await {
@@ -160,26 +160,26 @@ impl Answer {
     }
 }
 
-/// Whether a chunk only names the role. To send it would make the first word wait for the next request.
+/// Whether a chunk carries only the role. Sending it would delay the first word until the next request.
 fn is_blank(chunk: &Value) -> bool {
     let says = |(name, value): (&String, &Value)| name != "role" && !value.is_null() && value != "";
     let delta = chunk.pointer("/choices/0/delta").and_then(Value::as_object);
     delta.is_some_and(|delta| !delta.iter().any(says)) && !finishes(chunk)
 }
 
-/// Whether a chunk says that the answer is whole. Some servers send no `[DONE]` after it.
+/// Whether a chunk marks the answer as complete. Some servers send no `[DONE]` after it.
 fn finishes(chunk: &Value) -> bool {
     let choice = &chunk["choices"][0];
     !choice["finish_reason"].is_null() || choice["message"].is_object()
 }
 
-/// Whether a request needs nothing but the model. A server would fetch an address or run a tool of its own with
-/// the lender's network and key.
+/// Whether a request needs nothing but the model. Otherwise a server could fetch a URL or run a built-in tool
+/// using the lender's network and API key.
 fn is_self_contained(request: &Value) -> bool {
     fn list(value: &Value) -> impl Iterator<Item = &Value> {
         value.as_array().into_iter().flatten()
     }
-    // Some servers act on further members, whatever the type says.
+    // Some servers act on extra fields, regardless of `type`.
     let is_pair = |value: &Value| value.as_object().is_some_and(|members| members.len() == 2);
     let is_inline = |part: &Value| match part["type"].as_str().filter(|_| is_pair(part)) {
         Some("text") => part["text"].is_string(),
@@ -210,7 +210,7 @@ impl Lender {
         })
     }
 
-    /// Lends to these nodes from now on. Answers for any other node end.
+    /// Sets the nodes that may borrow. Answers in progress for any other node are stopped.
     pub fn lend_to(&self, nodes: BTreeSet<Did>) {
         self.borrowers.send_replace(nodes);
     }
@@ -221,7 +221,7 @@ impl Lender {
         self.borrowers.borrow().clone()
     }
 
-    /// The reply to a request of the member `node`; none where `body` is no [`Ask`].
+    /// Handles a request from the member `node`. Returns `None` if `body` is not an [`Ask`].
     pub async fn reply(self: &Arc<Self>, node: &Did, body: &[u8]) -> Option<Vec<u8>> {
         let may_borrow = self.borrowers.borrow().contains(node);
         Some(match serde_json::from_slice(body).ok()? {
@@ -327,7 +327,8 @@ impl Lender {
         Ok(answer)
     }
 
-    /// Has the model write, and keeps the answer until the borrower is done with it. `asked` is the request's bytes.
+    /// Runs the model and keeps the answer until the borrower is done with it. `asked` is the request size in
+    /// bytes.
     async fn serve(
         self: Arc<Self>,
         key: (Did, Uuid),

@@ -1,9 +1,9 @@
-//! Models between nodes. A node lends its language model to nodes that its user chose, and gives the files of
-//! public models to every member.
+//! Sharing models between nodes. A node lends its language model to nodes that its user chose, and serves the
+//! files of public models to every member.
 //!
-//! All of it is private requests ([`wire`]), so it is encrypted from end to end and gets through relays. The
-//! [`Borrower`] asks again and again for the next parts of an answer. The [`Lender`] replies as soon as it has
-//! some, and after [`HEARTBEAT`] without any: so a borrower does not mistake a slow model for a dead machine.
+//! Everything uses private requests ([`wire`]), so it is end-to-end encrypted and works through relays. The
+//! [`Borrower`] polls for the next parts of an answer. The [`Lender`] replies as soon as it has some, or with an
+//! empty batch after [`HEARTBEAT`], so that a borrower does not mistake a slow model for a dead machine.
 
 mod borrower;
 mod lender;
@@ -17,16 +17,16 @@ use pagi_messages::Did;
 pub use borrower::{Borrower, file_range, offer_of};
 pub use lender::{Lender, Lent, LocalModels};
 
-/// The longest that a lender keeps a request waiting.
+/// The longest time a lender holds a poll before it replies.
 pub const HEARTBEAT: Duration = Duration::from_millis(400);
 
-/// The way to other nodes.
+/// The transport to other nodes.
 #[async_trait]
 pub trait Link: Send + Sync {
-    /// Sends a request to `node` and gives its reply.
+    /// Sends a request to `node` and returns its reply.
     ///
     /// # Errors
-    /// Why no reply came within `timeout`, for people.
+    /// A human-readable reason why no reply arrived within `timeout`.
     async fn request(
         &self,
         node: &Did,

@@ -1,45 +1,45 @@
-//! The bodies of `Request::Model` and of its replies: JSON, but for the bytes of files.
+//! The bodies of `Request::Model` and of its replies. All are JSON, except for file contents.
 
 use pagi_api::models::{ModelFailure, Part};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
 
-/// The most bytes of a request or reply: a private request holds 1 MiB.
+/// Maximum size of a request or reply, in bytes. A private request is limited to 1 MiB.
 pub const MAX_BYTES: usize = 1000 * 1024;
 
-/// What a lender is asked.
+/// A request to a lender.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ask {
-    /// What it offers the asking node. The reply is a `PeerModels`.
+    /// Asks which models the lender offers to the requesting node. The reply is a `PeerModels`.
     Offer,
-    /// A range of a model's file. The reply is its bytes, and empty where there are none.
+    /// Asks for a range of a model file. The reply is the raw bytes, or empty if none are available.
     File {
         /// The file, as the catalogue names it.
         cid: String,
-        /// The first byte.
+        /// The offset of the first byte.
         offset: u64,
     },
     /// Begins an answer. The reply is a [`Batch`].
     Start {
-        /// Names the answer in further requests.
+        /// Identifies the answer in later requests.
         id: Uuid,
         /// The model that the borrower's user chose. No other one may read the request.
         model: String,
         /// A request of the chat completions API.
         request: Value,
-        /// The text that another lender had written before it was lost.
+        /// The text that a previous lender generated before it failed.
         begun: String,
     },
-    /// The next parts of an answer; asking again is harmless. The reply is a [`Batch`].
+    /// Polls for the next parts of an answer; safe to retry. The reply is a [`Batch`].
     Next {
         /// The answer.
         id: Uuid,
         /// How many parts have arrived.
         from: usize,
     },
-    /// Nobody waits for the answer any more. The reply is empty.
+    /// Cancels an answer. The reply is empty.
     Stop {
         /// The answer.
         id: Uuid,
@@ -51,14 +51,14 @@ pub enum Ask {
 pub struct Batch {
     /// The model that writes it.
     pub model: String,
-    /// None where the model is still at work.
+    /// Empty if the model has produced nothing new yet.
     pub parts: Vec<Part>,
-    /// Why no part follows these. A whole answer ends with [`Part::Done`] instead.
+    /// The failure that ended the answer after these parts. A complete answer ends with [`Part::Done`] instead.
     pub failure: Option<ModelFailure>,
 }
 
 impl Batch {
-    /// No answer can be had here now.
+    /// A batch that reports that this lender cannot answer now.
     pub(crate) fn unavailable(why: impl Into<String>) -> Self {
         Self {
             failure: Some(ModelFailure::Unavailable(why.into())),
@@ -67,8 +67,8 @@ impl Batch {
     }
 }
 
-/// `message` as it is sent.
+/// Serialises `message` for sending.
 pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {
-    // These types have no map with keys other than text, which alone could fail.
+    // Only maps with non-string keys fail to serialise, and these types have none.
     serde_json::to_vec(message).unwrap_or_default()
 }

@@ -28,7 +28,7 @@ const ASK_SWARM: &str = "ask_swarm";
 const WAIT: &str = "wait_for_approval";
 const INBOX: &str = "didcomm_get_inbox";
 const PROPOSE: &str = "hive_push";
-/// Clients give a silent call up after a minute.
+/// Maximum time one call waits for an approval. Clients time out after a minute without a response.
 const LONGEST_WAIT: Duration = Duration::from_secs(50);
 
 /// Name, whether it only reads, description, and required parameters. Tools of the node keep their names here, so
@@ -201,7 +201,7 @@ impl NodeCatalog {
 
     async fn wait(&self, call: &Call) -> Result<CallToolResult, ApiError> {
         let id = &call.arguments["id"];
-        // The user's own calls and their results are none of the client's business.
+        // The client must not see the user's own calls or their results.
         let known = self
             .0
             .approvals()
@@ -227,7 +227,7 @@ impl NodeCatalog {
         })
     }
 
-    /// The result for the client. A task for the swarm has only begun, and is followed to its end.
+    /// The result for the client. A swarm task has only just started, so this waits until it ends.
     async fn finish(
         &self,
         call: &Call,

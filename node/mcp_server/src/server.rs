@@ -19,9 +19,9 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// How long a task may run and its result is kept, milliseconds.
+/// How long a task may run and its result is kept, in milliseconds.
 const TASK_TTL_MS: u64 = 3_600_000;
-/// An unused session is kept for so long: many clients do not open a new one by themselves.
+/// How long an idle session is kept. Many clients do not open a new one by themselves.
 const SESSION_IDLE: Duration = Duration::from_secs(24 * 3600);
 const PROGRESS_QUEUE: usize = 64;
 
@@ -35,7 +35,7 @@ pub trait Catalog: Send + Sync + 'static {
     /// Runs a call. It is never dropped half way; see [`Call::cancelled`].
     ///
     /// # Errors
-    /// Faults of the protocol only. A tool's own failure is a result with `isError`.
+    /// Protocol errors only. A tool's own failure is a result with `isError`.
     async fn call(&self, call: Call) -> Result<CallToolResult, ErrorData>;
 }
 

@@ -1,30 +1,30 @@
-//! Models that are known to work, and where they are.
+//! Models that are known to work, and where to download them.
 
 use cid::{Cid, multihash::Multihash};
 use serde::Serialize;
 
 use crate::error::Use;
 
-/// A model that can be got by its name.
+/// A model that can be downloaded by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Known {
-    /// Its name here.
+    /// Its name in the catalogue.
     pub name: &'static str,
     /// What it is for.
     pub r#use: Use,
     /// What to expect of it, in one line.
     pub about: &'static str,
-    /// Its licence, as SPDX has it.
+    /// Its licence, as an SPDX identifier.
     pub licence: &'static str,
     /// Its repository on the model hub.
     pub repository: &'static str,
-    /// Its files there.
+    /// Its files in that repository.
     #[serde(skip)]
     pub files: &'static [Source],
-    /// Its files as the engine reads them, and as nodes give them to each other.
+    /// Its files in the engine's format, which is also the form that nodes share.
     #[serde(skip)]
     pub ready: &'static [Source],
-    /// It was taught to choose among tools that it is shown.
+    /// Whether it was trained for tool calling.
     #[serde(skip)]
     pub calls_tools: bool,
 }
@@ -34,9 +34,9 @@ pub struct Known {
 pub struct Source {
     /// Its path in the repository.
     pub path: &'static str,
-    /// Its name here.
+    /// Its local file name.
     pub name: &'static str,
-    /// Bytes.
+    /// Its size in bytes.
     pub size: u64,
     /// SHA-256 of its bytes, in hex.
     pub sha256: &'static str,
@@ -49,7 +49,7 @@ impl Known {
         self.files.iter().map(|file| file.size).sum()
     }
 
-    /// Bytes on disk, and from another node.
+    /// Size on disk in bytes, which is also the size of a download from another node.
     #[must_use]
     pub fn ready_size(&self) -> u64 {
         self.ready.iter().map(|file| file.size).sum()
@@ -73,7 +73,7 @@ impl Source {
     }
 }
 
-/// A file that has the same name everywhere.
+/// A file whose local name is the same as its path in the repository.
 const fn file(name: &'static str, size: u64, sha256: &'static str) -> Source {
     Source {
         path: name,
@@ -109,7 +109,7 @@ const MPNET_TOKENIZER: Source = file(
     "b8be2c30ba5dd723a6d5ee26d013da103d5408d92ddcb23747622f9e48f1d842",
 );
 
-/// The models, those to take first before others for the same use.
+/// The known models. Among those with the same use, the preferred one comes first.
 pub const CATALOGUE: [Known; 5] = [
     Known {
         name: "all-minilm-l6-v2",

@@ -1,4 +1,4 @@
-//! Answers a request of the chat completions API: in words, as JSON for a schema, or with tool calls.
+//! Answers a request of the chat completions API: with text, with JSON for a schema, or with tool calls.
 
 use serde_json::{Value, json};
 
@@ -9,13 +9,13 @@ use crate::{
     talk::{Saying, Who},
 };
 
-/// The longest answer where a request names no limit, tokens.
+/// Maximum answer length in tokens, if the request sets no limit.
 const MAX_ANSWER_TOKENS: usize = 1024;
-/// The most calls of one answer.
+/// Maximum number of tool calls in one answer.
 const MAX_CALLS: usize = 8;
-/// Begins calls, in the form that SmolLM2 was taught.
+/// The tag that opens tool calls, in the format that SmolLM2 was trained on.
 const CALLS: &str = "<tool_call>";
-/// Stands before the tools, so that it is read once for all requests.
+/// Tool-calling instructions. They precede the tool list, so that all requests share them as a cached prefix.
 const HOW_TO_CALL: &str = "You are an expert in composing function calls. Make all the calls that the question \
     needs, with its own values as arguments. If none of the functions is for the question, make no call.\n\
     Answer in this format and with nothing else, with an empty list for no call:\n\
@@ -25,7 +25,7 @@ const HOW_TO_CALL: &str = "You are an expert in composing function calls. Make a
 /// What a model answered.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Completion {
-    /// The calls it asks for, each `{"name", "arguments"}`. Its text went to the caller as it was written.
+    /// The requested tool calls, each `{"name", "arguments"}`. Any text was already streamed to the caller.
     pub calls: Vec<Value>,
     /// How it ended.
     pub end: End,
@@ -36,12 +36,12 @@ pub struct Completion {
 }
 
 impl Language {
-    /// Answers `request`, of which `messages`, `tools`, `response_format.json_schema.schema` and `max_tokens` are
-    /// read. Where the last message is the assistant's, the model goes on with it. `on_text` gets the new text.
+    /// Answers `request`, using its `messages`, `tools`, `response_format.json_schema.schema` and `max_tokens`. If
+    /// the last message is the assistant's, the model continues it. `on_text` receives the new text.
     ///
     /// # Errors
     /// [`ModelFault::TooLong`], [`ModelFault::Schema`], [`ModelFault::NoText`], [`ModelFault::Engine`], and
-    /// [`ModelFault::Stopped`] once `stopped` says so.
+    /// [`ModelFault::Stopped`] once `stopped` returns true.
     pub fn complete(
         &mut self,
         request: &Value,
@@ -82,7 +82,7 @@ impl Language {
         })
     }
 
-    /// Whether the model would rather make calls than answer in words.
+    /// Whether the model's most likely next token starts a tool call rather than text.
     fn begins_calls(
         &mut self,
         text: &[u32],
@@ -128,7 +128,7 @@ fn conversation(messages: &Value) -> Result<Vec<Saying>, ModelFault> {
     messages.map(saying).collect()
 }
 
-/// Puts `tools` at the end of the system message, where the model was taught to find them.
+/// Appends `tools` to the system message, where the model was trained to expect them.
 fn offer(tools: &[&Value], said: &mut Vec<Saying>) {
     let tools = tools
         .iter()

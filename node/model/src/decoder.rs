@@ -1,8 +1,8 @@
-//! Runs a language model for one token at a time, which is how it writes.
+//! Runs a language model one token at a time, as needed for generating text.
 //!
-//! The engine reads long texts as fast as anything does, but on x86 it writes at half the possible speed. So the
-//! weights are kept here: this module computes single tokens with them, and the engine borrows them for texts. It
-//! is the network of [`convert`](crate::convert) once more; a test holds the two together.
+//! The engine processes long prompts at full speed, but on x86 it generates at half the possible speed. So this
+//! module owns the weights and computes single tokens itself, and the engine borrows the weights for prompts. It
+//! reimplements the network of [`convert`](crate::convert); a test checks that the two agree.
 
 mod kernels;
 
@@ -25,16 +25,16 @@ pub(crate) type Cache = NdTensor<f32, 4>;
 /// The weights of a model of the Llama family.
 pub(crate) struct Decoder {
     kernels: Kernels,
-    /// Each token's vector in eight bits, and its scale.
+    /// The 8-bit token embeddings, and one scale per token.
     embedding: (Vec<u8>, Vec<f32>),
     layers: Vec<Layer>,
     last_norm: Vec<f32>,
-    /// Their sum scores the next token.
+    /// Two matrices whose summed products are the next-token scores.
     scores: [Matrix; 2],
-    /// For each position, half a head of each.
+    /// The rotary tables `cos` and `sin` each hold half a head of values per position.
     cos: Vec<f32>,
     sin: Vec<f32>,
-    /// Numbers in a head.
+    /// Dimension of one head.
     head_size: usize,
     epsilon: f32,
 }
@@ -42,7 +42,7 @@ pub(crate) struct Decoder {
 struct Layer {
     norm: Vec<f32>,
     qkv: Matrix,
-    /// Empty where the model has none.
+    /// Empty if the model has no such bias.
     qkv_bias: Vec<f32>,
     out: Matrix,
     norm2: Vec<f32>,
@@ -52,12 +52,12 @@ struct Layer {
 }
 
 struct Matrix {
-    /// Of its node in the graph.
+    /// The name of its node in the graph.
     name: String,
     blocks: Blocks,
 }
 
-/// Loads the model at `path` for the engine, and for this module where the processor and the model suit it.
+/// Loads the model at `path` for the engine, and also a [`Decoder`] if the processor and the model support one.
 ///
 /// # Errors
 /// [`ModelFault::File`], [`ModelFault::Damaged`].
@@ -79,7 +79,7 @@ pub(crate) fn load(path: &Path) -> Result<(Model, Option<Decoder>), ModelFault> 
     ))
 }
 
-/// A graph whose weights are being taken.
+/// A graph from which weights are being extracted.
 struct Source<'a>(&'a mut GraphProto);
 
 impl Source<'_> {
@@ -88,7 +88,7 @@ impl Source<'_> {
         tensors.position(|tensor| tensor.name.as_deref() == Some(name))
     }
 
-    /// Takes a tensor out, and makes it an input of the graph. Gives its shape and bytes.
+    /// Removes a tensor from the graph and declares it as an input instead. Returns its shape and bytes.
     fn take(&mut self, name: &str, kind: DataType) -> Option<(Vec<usize>, Vec<u8>)> {
         let tensor = self.0.initializer.swap_remove(self.place(name)?);
         let shape = tensor.dims.iter().map(|size| usize::try_from(*size).ok());
@@ -143,7 +143,7 @@ fn floats(bytes: &[u8]) -> Vec<f32> {
 }
 
 impl Decoder {
-    /// `None` where the graph is not of the form that this module knows.
+    /// Extracts the weights. `None` if the graph does not have the structure that this module expects.
     fn take(kernels: Kernels, mut source: Source<'_>) -> Option<Self> {
         let count = (0..).take_while(|at| source.place(&format!("{at}.qkv.quants")).is_some());
         let layers = (0..count.count()).map(|at| source.layer(at));
@@ -177,7 +177,7 @@ impl Decoder {
         (steps.len() == scales.len() * decoder.last_norm.len()).then_some(decoder)
     }
 
-    /// The weights that were taken out of `model`, as its inputs.
+    /// The weights that were extracted from `model`, to be passed back to it as inputs.
     pub(crate) fn lend(&self, model: &Model) -> Vec<(NodeId, ValueOrView<'_>)> {
         let (steps, scales) = &self.embedding;
         let steps: &[i8] = bytemuck::cast_slice(steps);
@@ -196,8 +196,8 @@ impl Decoder {
         lent.into_iter().filter_map(found).collect()
     }
 
-    /// Reads `token` at `position` and gives the state that scores the next one. `caches` holds each layer's keys
-    /// and then its values, with room for one more. `None` where the weights do not fit each other.
+    /// Processes `token` at `position` and returns the hidden state. `caches` holds each layer's keys and then its
+    /// values, with room for one more token. `None` if the weights' shapes do not match.
     pub(crate) fn read(
         &self,
         token: u32,
@@ -230,7 +230,7 @@ impl Decoder {
         Some(state)
     }
 
-    /// The score of each token to come after a `state` of [`Decoder::read`].
+    /// The next-token scores for a `state` returned by [`Decoder::read`].
     pub(crate) fn scores(&self, state: &[f32]) -> Option<Vec<f32>> {
         let normal = self.normal(state, &self.last_norm);
         let mut scores = self.times(&self.scores[0], &normal)?;

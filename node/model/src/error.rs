@@ -1,8 +1,8 @@
-//! What can go wrong with a model that runs here.
+//! Errors of models that run inside the node.
 
 use std::{io, path::Path};
 
-/// Why a model that runs here does not do what was asked.
+/// Why a local model failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ModelFault {
     /// No such model is installed.
@@ -16,7 +16,7 @@ pub enum ModelFault {
         /// The system's reason.
         cause: String,
     },
-    /// A file is not what it should be.
+    /// A file is corrupt or not the expected one.
     #[error("{path} cannot be used: {reason}; `pagi model pull` gets it again")]
     Damaged {
         /// The file.
@@ -27,21 +27,21 @@ pub enum ModelFault {
     /// The engine failed.
     #[error("the model failed: {0}")]
     Engine(String),
-    /// A text has more tokens than the model reads.
+    /// A text has more tokens than the model accepts.
     #[error("the text has {tokens} tokens, and the model reads at most {most}: shorten it")]
     TooLong {
         /// Tokens of the text.
         tokens: usize,
-        /// Tokens the model reads.
+        /// The most tokens that the model accepts.
         most: usize,
     },
-    /// No grammar can be made of a schema.
+    /// A schema cannot be compiled to a grammar.
     #[error("the model cannot write JSON for this schema: {0}")]
     Schema(String),
-    /// A message has a picture or another part that is no text.
+    /// A message has an image or another non-text part.
     #[error("the model in the node reads text alone")]
     NoText,
-    /// A download ended early or brought something else.
+    /// A download ended early or returned the wrong content.
     #[error("{url}: {cause}")]
     Download {
         /// Where from.
@@ -60,9 +60,9 @@ pub enum ModelFault {
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Use {
-    /// Tells which texts mean the same.
+    /// Computes embeddings, to compare texts by meaning.
     Meaning,
-    /// Finds notes better than the model for meaning, which does it otherwise.
+    /// Computes embeddings for searching notes. Without such a model, the less accurate `Meaning` model is used.
     Notes,
     /// Writes text and the parameters of tools.
     Text,

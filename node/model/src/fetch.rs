@@ -1,4 +1,4 @@
-//! Gets models from a model hub, or from another node. What came before an interruption is kept, and every file is checked.
+//! Downloads models from a model hub or another node. Interrupted downloads resume, and every file is verified.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -16,23 +16,23 @@ use crate::{
     files::{Files, Installed},
 };
 
-/// The model hub, unless the environment variable `HF_ENDPOINT` names a copy of it.
+/// The model hub, unless the environment variable `HF_ENDPOINT` names a mirror.
 const HUB: &str = "https://huggingface.co";
-/// The longest silence of the hub.
+/// Connect and read timeout for the hub.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Another node gives at least so much at a time, up to the end of a file.
+/// Minimum size in bytes of a range from another node, except at the end of a file.
 const MIN_RANGE_BYTES: usize = 512 * 1024;
 
-/// What is being done to get a model.
+/// The progress of installing a model.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Progress {
-    /// So many bytes of it are here, of so many.
+    /// Bytes downloaded so far, and bytes in total.
     Fetched(u64, u64),
-    /// It is made ready for the engine; the part that is done, 0 to 1.
+    /// The model is being converted for the engine; the fraction done, 0 to 1.
     Prepared(f32),
 }
 
-/// Where models come from.
+/// The base URL of the model hub.
 #[must_use]
 pub fn hub() -> String {
     let set = std::env::var("HF_ENDPOINT")
@@ -43,7 +43,7 @@ pub fn hub() -> String {
 }
 
 impl Files {
-    /// Gets a known model from the hub and makes it ready. Where that was interrupted before, it goes on.
+    /// Downloads a known model from the hub and prepares it for the engine. Resumes an interrupted download.
     ///
     /// # Errors
     /// [`ModelFault`].
@@ -52,7 +52,7 @@ impl Files {
         model: &'static Known,
         progress: &mut (dyn FnMut(Progress) + Send),
     ) -> Result<Installed, ModelFault> {
-        // A second installation fails and changes nothing, which is what is wanted.
+        // This fails harmlessly if a provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let folder = self.gathering(model.name)?;
         let client = reqwest::Client::builder()
@@ -78,7 +78,7 @@ impl Files {
         let (tell, mut parts) = tokio::sync::mpsc::unbounded_channel();
         let prepared = tokio::task::spawn_blocking(move || {
             files.finish(model, &source, &mut |part| {
-                // Nobody may listen any more.
+                // The receiver may have been dropped.
                 let _ = tell.send(part);
             })
         });
@@ -88,8 +88,8 @@ impl Files {
         prepared.await.map_err(ModelFault::engine)?
     }
 
-    /// Gets a known model as the node `source` has it, ready for the engine. `range` gives the next bytes of a
-    /// file from an offset on, or why it cannot. Where that was interrupted before, it goes on.
+    /// Downloads a known model from the node `source`, already in the engine's format. `range` returns the bytes
+    /// of a file from an offset, or an error message. Resumes an interrupted download.
     ///
     /// # Errors
     /// [`ModelFault`].
@@ -116,12 +116,12 @@ impl Files {
                     })?;
                     partial.add(&bytes)?;
                     progress(Progress::Fetched(before + partial.have, model.ready_size()));
-                    // A node that gives a few bytes at a time could keep this going for days.
+                    // A node that sends a few bytes at a time could stall the download for days.
                     if bytes.len() < MIN_RANGE_BYTES {
                         break;
                     }
                 }
-                // What is wrong may have come from another node, so this one is asked for all of it.
+                // The corrupt part may have come from another node, so retry the whole file from this one.
                 let may_retry = is_resumed && partial.have >= file.size;
                 match partial.finish(source) {
                     Err(ModelFault::Download { .. }) if may_retry && !is_retry => {}
@@ -171,10 +171,10 @@ async fn fetch_file(
     partial.finish(url)
 }
 
-/// A file of which the beginning is here.
+/// A partly downloaded file.
 struct Partial<'a> {
     file: &'a Source,
-    /// Where it is written; it gets its own name once it is whole and checked.
+    /// The temporary path. The file is renamed once it is complete and verified.
     path: PathBuf,
     out: File,
     /// Bytes so far.
@@ -182,7 +182,7 @@ struct Partial<'a> {
 }
 
 impl<'a> Partial<'a> {
-    /// Goes on with `file` in `folder`; `None` where it is whole already.
+    /// Opens `file` in `folder` to resume its download; `None` if it is already complete.
     fn open(folder: &Path, file: &'a Source) -> Result<Option<Self>, ModelFault> {
         if check(&folder.join(file.name), file).is_ok() {
             return Ok(None);
@@ -218,7 +218,7 @@ impl<'a> Partial<'a> {
             .map_err(|error| ModelFault::file(&self.path, &error))
     }
 
-    /// Checks the file, which came from `source`, and gives it its name.
+    /// Verifies the file, which came from `source`, and renames it to its final name.
     fn finish(self, source: &str) -> Result<(), ModelFault> {
         let Self {
             file,
@@ -239,7 +239,7 @@ impl<'a> Partial<'a> {
             )));
         }
         if check(&path, file).is_err() {
-            // To go on from what is wrong would never end well.
+            // Resuming from corrupt data could never succeed.
             let _ = fs::remove_file(&path);
             return Err(failed(format!(
                 "its {} is not the file of the catalogue",
@@ -251,10 +251,10 @@ impl<'a> Partial<'a> {
     }
 }
 
-/// Whether a file is the one of the catalogue.
+/// Verifies a file against its hash in the catalogue.
 ///
 /// # Errors
-/// [`ModelFault::Damaged`] where it is another.
+/// [`ModelFault::Damaged`] if the hash differs.
 pub(crate) fn check(path: &Path, file: &Source) -> Result<(), ModelFault> {
     let mut from = File::open(path).map_err(|error| ModelFault::file(path, &error))?;
     let (mut digest, mut buffer) = (Sha256::new(), vec![0; 1024 * 1024]);

@@ -15,9 +15,9 @@ use crate::{
     fetch::check,
 };
 
-/// Says what a folder holds. It is written last, so that a folder with it is whole.
+/// The file that describes a model's folder. It is written last, so its presence means the model is complete.
 const ABOUT: &str = "about.json";
-/// Names the models in use where there are several.
+/// The file that records which model the user chose for each use.
 const CHOSEN: &str = "chosen.json";
 
 /// A model on this machine.
@@ -31,7 +31,7 @@ pub struct Installed {
     pub licence: Option<String>,
     /// Where it came from.
     pub source: String,
-    /// Its files are those of the catalogue, so that other nodes can take them.
+    /// Whether its files match the catalogue, so that other nodes can download them.
     #[serde(default)]
     pub shared: bool,
 }
@@ -54,7 +54,7 @@ impl Files {
         }
     }
 
-    /// The models that are whole, by name.
+    /// The completely installed models, sorted by name.
     #[must_use]
     pub fn installed(&self) -> Vec<Installed> {
         let folders = fs::read_dir(&self.folder).into_iter().flatten().flatten();
@@ -65,7 +65,7 @@ impl Files {
         found
     }
 
-    /// The model in use: the one that was chosen, or else the first of the catalogue that is here, or any.
+    /// The model in use: the chosen one, else the first installed one in catalogue order, else any installed one.
     #[must_use]
     pub fn in_use(&self, wanted: Use) -> Option<Installed> {
         let mut chosen: Chosen = read(&self.folder.join(CHOSEN)).unwrap_or_default();
@@ -80,7 +80,7 @@ impl Files {
         fitting.into_iter().min_by_key(rank)
     }
 
-    /// Has `model` used from now on.
+    /// Selects `model` for its use from now on.
     ///
     /// # Errors
     /// [`ModelFault::File`].
@@ -91,7 +91,7 @@ impl Files {
         write(&path, &chosen)
     }
 
-    /// Removes a model. Whether there was one.
+    /// Removes a model. Returns whether it was installed.
     ///
     /// # Errors
     /// [`ModelFault::File`].
@@ -110,7 +110,7 @@ impl Files {
         self.folder.join(name)
     }
 
-    /// The file with this CID, where it belongs to a model that other nodes can take.
+    /// The path of the file with this CID, if it belongs to a shared model.
     #[must_use]
     pub fn shared_file(&self, cid: &str) -> Option<PathBuf> {
         let mut shared = self.installed().into_iter().filter(|model| model.shared);
@@ -123,17 +123,17 @@ impl Files {
         })
     }
 
-    /// Where a model's files are gathered before it is whole. What is there may be gone on with.
+    /// The staging folder for a model that is being installed. Files left in it allow resuming.
     pub(crate) fn gathering(&self, name: &str) -> Result<PathBuf, ModelFault> {
         let folder = self.folder.join(format!(".{name}"));
         fs::create_dir_all(&folder).map_err(|error| ModelFault::file(&folder, &error))?;
         Ok(folder)
     }
 
-    /// Takes a known model from a folder that has its files as the model hub names them.
+    /// Imports a known model from a folder whose files are named as on the model hub.
     ///
     /// # Errors
-    /// [`ModelFault`] where one is missing or is another.
+    /// [`ModelFault`] if a file is missing or does not match the catalogue.
     pub fn take(
         &self,
         model: &Known,
@@ -153,7 +153,7 @@ impl Files {
         self.finish(model, &from.display().to_string(), progress)
     }
 
-    /// Makes what was gathered of a model a whole one. `progress` gets the part done, 0 to 1.
+    /// Converts the staged files if necessary and installs them. `progress` receives the fraction done, 0 to 1.
     pub(crate) fn finish(
         &self,
         model: &Known,
@@ -168,7 +168,7 @@ impl Files {
         self.install(model, source, model.ready.iter().all(is_ready))
     }
 
-    /// Moves the files that the engine needs to their place, and removes what else was gathered.
+    /// Moves the files that the engine needs into place, and deletes the other staged files.
     pub(crate) fn install(
         &self,
         model: &Known,
@@ -207,7 +207,7 @@ fn read<T: for<'a> Deserialize<'a>>(path: &Path) -> Option<T> {
     serde_json::from_slice(&fs::read(path).ok()?).ok()
 }
 
-/// Writes a document so that it is there whole or not at all.
+/// Writes a JSON document atomically.
 fn write(path: &Path, document: &impl Serialize) -> Result<(), ModelFault> {
     let text = serde_json::to_vec_pretty(document).map_err(ModelFault::engine)?;
     let begun = path.with_extension("part");

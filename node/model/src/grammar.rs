@@ -1,7 +1,7 @@
 //! Writes JSON that fits a schema: the model may choose only among the tokens that the schema allows.
 //!
-//! A small model knows what to put into a field long before it can write sound JSON. The grammar is
-//! `llguidance`'s. Text that the schema leaves no choice about is not written but read, which is quicker.
+//! A small model can often fill in a field even though it cannot write valid JSON. The grammar comes from
+//! `llguidance`. Text that the schema forces is fed in as input instead of being generated, which is faster.
 
 use std::sync::Arc;
 
@@ -18,19 +18,20 @@ use crate::{
     tokens::Tokens,
 };
 
-/// Keywords that are passed on as they are. The others guide little or are refused by the grammar; the caller
-/// checks the call against the whole schema.
+/// Schema keywords that are passed on unchanged. The others help little or are rejected by the grammar; the caller
+/// validates the call against the full schema.
 const KEPT: [&str; 8] = [
     "type", "enum", "const", "required", "minimum", "maximum", "minItems", "maxItems",
 ];
-/// A longer `maxLength` is left out: the grammar grows with it.
+/// The largest `maxLength` that is kept, in characters. Larger ones are dropped because the grammar grows with
+/// them.
 const MAX_COUNTED_CHARS: u64 = 64;
 
 /// Makes grammars for one vocabulary.
 pub(crate) struct Grammars(ParserFactory);
 
 impl Grammars {
-    /// For `tokens`, of which `end` ends an answer.
+    /// Creates the factory for the vocabulary `tokens`. `end` is the token that ends an answer.
     pub(crate) fn new(tokens: &Tokens, end: u32) -> Result<Self, ModelFault> {
         let words = tokens.vocabulary();
         let trie = TokTrie::from(&TokRxInfo::new(words.len() as u32, end), &words);
@@ -54,7 +55,8 @@ impl Grammars {
     }
 }
 
-/// `schema` as far as a grammar follows it. `place` is the JSON pointer at which it will stand, for its references.
+/// Reduces `schema` to what a grammar supports. `place` is the JSON pointer at which the result will be embedded;
+/// references are rewritten to match.
 pub(crate) fn simplified(schema: &Value, place: &str) -> Value {
     let inner = |schema: &Value| simplified(schema, place);
     let mut simple = Map::new();
@@ -89,7 +91,7 @@ pub(crate) fn simplified(schema: &Value, place: &str) -> Value {
             name.as_str()
                 .is_some_and(|name| properties.contains_key(name))
         };
-        // A model makes up further fields where it may.
+        // A model invents extra fields if it is allowed to.
         if required.all(is_listed) {
             simple.insert("additionalProperties".into(), false.into());
         }
@@ -98,7 +100,7 @@ pub(crate) fn simplified(schema: &Value, place: &str) -> Value {
 }
 
 impl Language {
-    /// Writes JSON for a [`simplified`] `schema` after the tokens of `text`, and adds at most `most` tokens to those.
+    /// Generates JSON for a [`simplified`] `schema`, appending at most `most` tokens to `text`.
     ///
     /// # Errors
     /// [`ModelFault::Schema`], and those of [`Language::next`].
@@ -141,7 +143,7 @@ impl Language {
 /// The token with the highest score among those that the grammar allows.
 fn best_allowed(matcher: &mut Matcher, mut scores: Vec<f32>) -> Result<u32, ModelFault> {
     let token = best(&scores);
-    // Mostly the model's own choice fits, and one token is checked much faster than all.
+    // The model's top choice is usually allowed, and checking one token is much faster than checking all.
     if matcher
         .validate_tokens(&[token])
         .map_err(ModelFault::engine)?

@@ -1,18 +1,18 @@
-//! Texts to be searched by their words and by what they mean. Pure.
+//! An index for searching texts by keyword and by meaning. Pure.
 
 use std::collections::HashMap;
 
 use crate::meaning::Vector;
 
-/// What all words in common add to the likeness of two texts. It breaks ties, and finds names and numbers, of which
-/// a model knows little.
+/// The score added when a text contains all words of the query. It breaks ties, and finds names and numbers, which
+/// embeddings capture poorly.
 const WORDS: f32 = 0.3;
 
-/// An index of texts with a number each.
+/// An index of texts, each identified by a number.
 #[derive(Default)]
 pub struct TextIndex {
     entries: Vec<Entry>,
-    /// How many texts have a word.
+    /// For each word hash, the number of texts that contain it.
     with: HashMap<u64, u32>,
 }
 
@@ -23,7 +23,7 @@ struct Entry {
     meaning: Vec<Vector>,
 }
 
-/// A text that fits.
+/// A search result.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Found {
     /// Its number.
@@ -33,7 +33,7 @@ pub struct Found {
 }
 
 impl TextIndex {
-    /// Adds a text by the hashes of its words. What it means may come later.
+    /// Adds a text by the hashes of its words. Its embedding can be set later.
     pub fn add(&mut self, number: u64, mut words: Vec<u64>) {
         words.sort_unstable();
         words.dedup();
@@ -47,7 +47,7 @@ impl TextIndex {
         });
     }
 
-    /// Says what the text of this number means: one vector, or several for a long text.
+    /// Sets the embedding of the text with this number: one vector, or several for a long text.
     pub fn means(&mut self, number: u64, meaning: Vec<Vector>) {
         let mut entries = self.entries.iter_mut().rev();
         if let Some(entry) = entries.find(|entry| entry.number == number) {
@@ -55,7 +55,7 @@ impl TextIndex {
         }
     }
 
-    /// The texts that fit best, at most `most`.
+    /// The best matches, at most `most` of them.
     #[must_use]
     pub fn search(&self, words: &[u64], meaning: Option<&Vector>, most: usize) -> Vec<Found> {
         let count = self.entries.len() as f32;
@@ -80,13 +80,13 @@ impl TextIndex {
                 });
                 Found {
                     number: entry.number,
-                    // A word or two in common say little: a question in other words has them with any note.
+                    // One or two shared words mean little: a paraphrased question shares that many with any note.
                     score: alike + WORDS * (shared / all.max(f32::MIN_POSITIVE)).powi(2),
                 }
             })
             .filter(|found| found.score > 0.0)
             .collect();
-        // Of two that fit alike the newer one.
+        // On equal scores, the newer text comes first.
         let order = |a: &Found, b: &Found| {
             let by_score = b.score.total_cmp(&a.score);
             by_score.then(b.number.cmp(&a.number))

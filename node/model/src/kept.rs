@@ -1,4 +1,4 @@
-//! Vectors in a file, so that texts are read once. The file may be lost: then they are read again.
+//! A file cache of embeddings, so that each text is embedded once. If the file is lost, they are recomputed.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -8,19 +8,19 @@ use std::{
 
 use crate::{error::ModelFault, meaning::Vector};
 
-/// A text by its number, and what its parts mean.
+/// A text's number, and the embeddings of its parts.
 pub type Meant = (u64, Vec<Vector>);
 
-/// Before each text's vectors: its number, how many there are, and the bytes of each.
+/// Size in bytes of an entry's header: the text's number, the vector count, and the size of each vector.
 const HEAD: usize = 8 + 2 + 2;
 
-/// A file of vectors that is only added to.
+/// An append-only file of vectors.
 pub struct Kept {
     file: File,
 }
 
 impl Kept {
-    /// Opens a file, or makes it, and gives what is in it. What was cut off at its end is dropped.
+    /// Opens or creates the file and returns its entries. A truncated entry at the end is dropped.
     ///
     /// # Errors
     /// [`ModelFault::File`].
@@ -50,7 +50,7 @@ impl Kept {
     /// Adds the vectors of a text.
     ///
     /// # Errors
-    /// The system's.
+    /// Any I/O error from writing.
     pub fn add(&mut self, number: u64, vectors: &[Vector]) -> std::io::Result<()> {
         let parts: Vec<Vec<u8>> = vectors.iter().map(Vector::to_bytes).collect();
         let length = parts.first().map_or(0, Vec::len);

@@ -1,27 +1,27 @@
-//! Tells kinds of texts apart by examples of each.
+//! Classifies texts into kinds, given examples of each kind.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::meaning::Vector;
 
-/// How much the weights are held back from following single examples (the λ of ridge regression).
+/// Regularisation strength, which limits overfitting to single examples (the λ of ridge regression).
 const HELD_BACK: f32 = 0.05;
-/// How fast the likeness of two texts falls as their meanings part.
+/// How fast the kernel decays as two embeddings become less similar.
 const FALLOFF: f32 = 2.0;
-/// What shared words weigh against a shared meaning. Vectors say what a text is about; words say what it asks for.
+/// Weight of shared words relative to embedding similarity. Embeddings give a text's topic; words give its intent.
 const WORDS: f32 = 1.5;
 
-/// A text and what it means.
+/// A text and its embedding.
 pub type Text = (String, Vector);
 
 /// Kinds of texts, learned from examples.
 ///
-/// A text is of a kind as far as it is like one of its examples, and as far as it has what sets the kind's
-/// examples apart from the others': that is learned by kernel ridge regression on their vectors and words.
+/// A text's score for a kind is the sum of its similarity to the kind's nearest example and a discriminative
+/// score. The latter is learned by kernel ridge regression on the examples' vectors and words.
 #[derive(Default)]
 pub struct Kinds {
     names: Vec<String>,
-    /// The kind and meaning of the examples, and then of the texts about kinds.
+    /// The kind and embedding of each example, followed by those of the descriptions of kinds.
     texts: Vec<(usize, Vector)>,
     /// How many of `texts` are examples.
     examples: usize,
@@ -32,8 +32,8 @@ pub struct Kinds {
 }
 
 impl Kinds {
-    /// Learns kinds from examples of them, and from texts about them, each with the kind's name. The time grows
-    /// with the cube of their number; 2,000 take about a second.
+    /// Trains on `examples` of kinds and on descriptions of them (`about`), each paired with the kind's name. The
+    /// time is cubic in the number of texts; 2,000 take about a second.
     #[must_use]
     pub fn learn(examples: Vec<(String, Text)>, about: Vec<(String, Text)>) -> Self {
         let mut kinds = Self {
@@ -52,7 +52,7 @@ impl Kinds {
         kinds
     }
 
-    /// How much a text is of each kind: about 2 where it could be one of its examples, about 0 where it has
+    /// The score of `text` for each kind: about 2 if it could be one of the kind's examples, about 0 if it has
     /// nothing in common with them.
     #[must_use]
     pub fn scores(&self, text: &Text) -> BTreeMap<&str, f32> {
@@ -111,8 +111,8 @@ impl Kinds {
         alike
     }
 
-    /// Solves (K + λΩ) W = Y for the known `texts`. A row of Y is 1 at its text's kind, and Ω weighs the
-    /// examples of kinds that have many less.
+    /// Solves (K + λΩ) W = Y for the known `texts`. A row of Y is 1 at its text's kind. Ω gives less weight to the
+    /// examples of kinds that have many.
     fn fit<'a>(&self, texts: impl Iterator<Item = &'a Text>) -> Vec<Vec<f32>> {
         let mut counts = vec![0.0_f32; self.names.len()];
         for (kind, _) in &self.texts {
@@ -134,7 +134,7 @@ impl Kinds {
     }
 }
 
-/// The words and telling marks of a text, and each two that follow each other. All figures count as the same.
+/// The words and significant punctuation of a text, plus their bigrams. All numbers count as the same word.
 fn terms(text: &str) -> BTreeSet<String> {
     let mut spaced = String::new();
     for letter in text.to_lowercase().chars() {
@@ -180,7 +180,7 @@ fn cholesky(rows: impl Iterator<Item = Vec<f32>>) -> Vec<Vec<f32>> {
     lower
 }
 
-/// Turns the first of `values` into the y with L y = `values`.
+/// Forward substitution: replaces the leading `values` with the y that solves L y = `values`.
 fn forward(lower: &[Vec<f32>], values: &mut [f32]) {
     for (at, line) in lower.iter().enumerate() {
         values[at] = (values[at] - dot(line, &values[..at])) / line[at];

@@ -1,7 +1,7 @@
-//! A language model that runs here: it reads tokens, and scores or writes what comes next.
+//! A local language model: it processes tokens, and scores or generates the next ones.
 //!
-//! What was read is kept, for a few texts, so that texts that begin alike are read once: the instructions for one
-//! goal need no reading for the next of its kind.
+//! The key-value caches of a few texts are kept, so that a shared prefix is processed only once. The instructions
+//! for one goal are then already cached for the next goal of the same kind.
 
 use std::{path::Path, sync::Arc};
 
@@ -16,26 +16,26 @@ use crate::{
     tokens::Tokens,
 };
 
-/// So many tokens are read at a time. Between two such parts a reader can be stopped.
+/// Number of tokens processed per batch. Processing can be cancelled between batches.
 const AT_ONCE: usize = 256;
-/// Up to so many tokens are read faster one by one: for several the engine first unpacks every weight.
+/// Inputs of up to this many tokens are faster one at a time: for a batch, the engine first unpacks every weight.
 const ONE_BY_ONE: usize = 3;
-/// The same with a [`Decoder`].
+/// Inputs of up to this many tokens are faster one at a time with a [`Decoder`] than as a batch.
 const ONE_BY_ONE_DECODED: usize = 16;
-/// The store for what was read grows by so many tokens.
+/// The key-value cache grows in steps of this many tokens.
 const GROWTH: usize = 512;
-/// The most tokens that are read and written for one goal. A store for more takes much memory.
+/// Maximum context length (prompt and answer), in tokens. A larger cache would need too much memory.
 const MOST_TOKENS: usize = 4096;
 
-/// So many texts are kept as read.
+/// Maximum number of texts whose key-value cache is kept.
 const MOST_KEPT: usize = 3;
-/// Texts that share no more than this begin alike by chance: each has its own place.
+/// A common prefix of up to this many tokens counts as coincidence, so the texts get separate caches.
 const BY_CHANCE: usize = 16;
 
-/// A loaded model with what it has read.
+/// A loaded model with its key-value caches.
 pub struct Language {
     model: Model,
-    /// Has the weights, where it reads single tokens faster than `model`.
+    /// Present if it can process single tokens faster than `model`. It then owns the weights.
     decoder: Option<Decoder>,
     tokens: Tokens,
     grammars: Option<Grammars>,
@@ -46,27 +46,27 @@ pub struct Language {
     total: NodeId,
     scores: NodeId,
     layers: Vec<Layer>,
-    /// What was read last.
+    /// The tokens in the active cache.
     read: Vec<u32>,
-    /// What was read before that, the latest last.
+    /// Earlier texts and their caches, oldest first.
     earlier: Vec<(Vec<u32>, Vec<Option<Cache>>)>,
 }
 
 struct Layer {
     past: NodeId,
     present: NodeId,
-    /// The engine has it while it runs.
+    /// `None` while the engine runs, because the engine then owns the cache.
     cache: Option<Cache>,
     heads: usize,
     size: usize,
 }
 
-/// How a model came to the end of what it wrote.
+/// Why generation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
-    /// It had said all.
+    /// The model finished its answer.
     Said,
-    /// It came to the limit.
+    /// The token limit was reached.
     Limit,
 }
 
@@ -133,20 +133,20 @@ impl Language {
         Ok(self.grammars.insert(grammars))
     }
 
-    /// How many tokens may follow a text of so many.
+    /// How many more tokens fit after a text that is `tokens` long.
     ///
     /// # Errors
-    /// [`ModelFault::TooLong`] where none may.
+    /// [`ModelFault::TooLong`] if none fit.
     pub(crate) fn room(&self, tokens: usize) -> Result<usize, ModelFault> {
         let most = MOST_TOKENS;
         let room = most.checked_sub(tokens).filter(|room| *room > 0);
         room.ok_or(ModelFault::TooLong { tokens, most })
     }
 
-    /// Reads `text` and scores the token after it. What was read before and begins alike is not read again.
+    /// Processes `text` and returns the next-token scores. A cached prefix is not processed again.
     ///
     /// # Errors
-    /// [`ModelFault::TooLong`], [`ModelFault::Engine`], and [`ModelFault::Stopped`] once `stopped` says so.
+    /// [`ModelFault::TooLong`], [`ModelFault::Engine`], and [`ModelFault::Stopped`] once `stopped` returns true.
     pub(crate) fn next(
         &mut self,
         text: &[u32],
@@ -159,7 +159,7 @@ impl Language {
             });
         }
         self.turn_to(text);
-        // The last one is read again for its score.
+        // The last token is always processed again, to get the scores.
         let same = alike(&self.read, text).min(text.len() - 1);
         self.back_to(same);
         let mut scores = Vec::new();
@@ -181,7 +181,7 @@ impl Language {
         Ok(scores)
     }
 
-    /// Goes on from what was read that begins most like `text`.
+    /// Switches to the cache that shares the longest prefix with `text`.
     fn turn_to(&mut self, text: &[u32]) {
         let earlier = self.earlier.iter().map(|(read, _)| alike(read, text));
         let best = earlier.enumerate().max_by_key(|(_, same)| *same);
@@ -204,7 +204,7 @@ impl Language {
         }
     }
 
-    /// Forgets what was read after the first `count` tokens.
+    /// Truncates the active cache to its first `count` tokens.
     fn back_to(&mut self, count: usize) {
         self.read.truncate(count);
         for layer in &mut self.layers {
@@ -215,9 +215,9 @@ impl Language {
         }
     }
 
-    /// As [`Language::run`], by the [`Decoder`].
+    /// Like [`Language::run`], but uses the [`Decoder`].
     fn decode(&mut self, tokens: &[u32]) -> Result<Vec<f32>, ModelFault> {
-        // After a failure nothing counts as read.
+        // A failure leaves the cache empty.
         let mut read = std::mem::take(&mut self.read);
         let total = read.len() + tokens.len();
         let mut caches: Vec<Cache> = self
@@ -243,7 +243,7 @@ impl Language {
         Ok(scores)
     }
 
-    /// Reads `tokens` after what was read, and scores what follows the last of them.
+    /// Processes `tokens` after the cached ones, and returns the next-token scores.
     fn run(&mut self, tokens: &[u32]) -> Result<Vec<f32>, ModelFault> {
         let total = self.read.len() + tokens.len();
         let ints = |tokens: Vec<i32>| -> ValueOrView<'static> {
@@ -272,7 +272,7 @@ impl Language {
         let mut values = match run {
             Ok(values) => values.into_iter(),
             Err(error) => {
-                // What was read went with the engine.
+                // The failed run consumed the caches.
                 self.read.clear();
                 return Err(ModelFault::engine(error));
             }
@@ -287,7 +287,7 @@ impl Language {
 }
 
 impl Layer {
-    /// What was read, in a store that has room for `total` tokens.
+    /// Takes the layer's cache, growing it if necessary to hold `total` tokens.
     fn with_room(&mut self, total: usize) -> Cache {
         let cache = self.cache.take();
         if let Some(cache) = cache {
@@ -295,7 +295,7 @@ impl Layer {
                 return cache;
             }
             let mut larger = self.store(total);
-            // It has the room, and the same shape.
+            // Cannot fail: `larger` has enough capacity and the same shape.
             let _ = larger.append(2, &cache);
             return larger;
         }
@@ -308,7 +308,7 @@ impl Layer {
     }
 }
 
-/// How many tokens two texts have in common at their beginning.
+/// The length of the common prefix of two texts, in tokens.
 fn alike(one: &[u32], other: &[u32]) -> usize {
     let pairs = one.iter().zip(other);
     pairs.take_while(|(a, b)| a == b).count()

@@ -1,11 +1,11 @@
 //! Models that run in the node itself, without a server.
 //!
-//! - [`Models`]: the handle: loads a model when it is needed, and lets it go when it is not.
-//! - [`Vector`]: what a text means, for finding notes and tools whatever their words.
-//! - [`Kinds`]: tells kinds of texts apart by examples.
+//! - [`Models`]: the handle, which loads a model on demand and unloads it when idle.
+//! - [`Vector`]: a text's embedding, for finding notes and tools regardless of wording.
+//! - [`Kinds`]: classifies texts, given examples.
 //! - [`TextIndex`]: finds texts by their words and their meaning.
 //! - [`Language`]: a small language model that reads, chooses and writes.
-//! - [`Files`], [`CATALOGUE`]: which models there are, here and on the model hub.
+//! - [`Files`], [`CATALOGUE`]: the installed models, and those available on the model hub.
 
 mod catalogue;
 mod chat;

@@ -1,4 +1,4 @@
-//! What texts mean, as vectors: texts that mean the same have vectors that point the same way.
+//! Text embeddings: texts with similar meanings have vectors that point in similar directions.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
@@ -7,16 +7,16 @@ use rten_tensor::{AsView, Layout, NdTensor, NdTensorView};
 
 use crate::{error::ModelFault, tokens::Tokens};
 
-/// The most tokens that are read at a time. The model was taught with short texts.
+/// Maximum length of one model input, in tokens. The model was trained on short texts.
 pub(crate) const MOST_TOKENS: usize = 256;
-/// About so many are read in one go, of short texts together.
+/// Approximate number of tokens per batch, when short texts are batched together.
 const AT_ONCE: usize = 512;
-/// How many of them the next part of a long text repeats.
+/// Number of tokens by which consecutive parts of a long text overlap.
 const OVERLAP: usize = 32;
-/// At most so many parts of a long text are looked at.
+/// Maximum number of parts of a long text that are embedded.
 const MOST_PARTS: usize = 64;
 
-/// The direction of a text's meaning, in eight bits for each number.
+/// A text's normalised embedding, quantised to eight bits per component.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Vector {
     scale: f32,
@@ -46,7 +46,7 @@ impl Vector {
         }
     }
 
-    /// How alike two meanings are: 1 for the same, 0 for nothing in common.
+    /// Cosine similarity: 1 for the same meaning, 0 for nothing in common.
     #[must_use]
     pub fn likeness(&self, other: &Self) -> f32 {
         let pairs = self.steps.iter().zip(&other.steps);
@@ -75,11 +75,11 @@ impl Vector {
     }
 }
 
-/// A model that reads texts for their meaning: an encoder as ONNX, with the mean of its last layer.
+/// An embedding model: an ONNX encoder with mean pooling over its last layer.
 pub(crate) struct Meaning {
     model: Model,
     tokens: Tokens,
-    /// Tokens, which of them count, and to which of two texts they belong.
+    /// The inputs for token ids, attention mask and token type ids.
     inputs: [Option<NodeId>; 3],
     output: NodeId,
     threads: Arc<ThreadPool>,
@@ -110,7 +110,7 @@ impl Meaning {
     /// # Errors
     /// [`ModelFault::Engine`].
     pub(crate) fn read(&self, texts: &[String]) -> Result<Vec<Vec<Vector>>, ModelFault> {
-        // Parts of the same length are read together, which takes half the time.
+        // Parts of equal length are batched, which halves the time.
         let mut parts: BTreeMap<usize, Vec<(usize, Vec<i32>)>> = BTreeMap::new();
         for (at, text) in texts.iter().enumerate() {
             for part in self.parts(text)? {
@@ -138,7 +138,7 @@ impl Meaning {
         let [begin, inner @ .., end] = tokens.as_slice() else {
             return Ok(Vec::new());
         };
-        // The tokenizer's reader takes BERT's marks for every model; MPNet has its own.
+        // The tokenizer library adds BERT's start and end tokens for every model, but MPNet has its own.
         let mark = |name: &str, usual: &u32| self.tokens.control(name).unwrap_or(*usual);
         let (begin, end) = (&mark("<s>", begin), &mark("</s>", end));
         let room = MOST_TOKENS - 2;
@@ -157,7 +157,7 @@ impl Meaning {
         Ok(parts)
     }
 
-    /// Reads texts of the same length: the mean of what the model gives for their tokens is what they mean.
+    /// Embeds a batch of equally long texts. Each embedding is the mean of the model's outputs for its tokens.
     fn run(&self, shape: [usize; 2], tokens: Vec<i32>) -> Result<Vec<Vector>, ModelFault> {
         let filled = |value| NdTensor::full(shape, value);
         let values = [NdTensor::from_data(shape, tokens), filled(1), filled(0)];

@@ -1,5 +1,4 @@
-//! The models a node has loaded. Each has a thread, which loads it when it is first needed and ends when it was
-//! not needed for a while.
+//! The models a node has loaded. Each runs on its own thread, which loads it on first use and exits when idle.
 
 use std::{
     path::{Path, PathBuf},
@@ -21,7 +20,7 @@ use crate::{
     meaning::{Meaning, Vector},
 };
 
-/// A model that was not used for so long is let go.
+/// A model that is idle for this long is unloaded.
 const IDLE: Duration = Duration::from_secs(600);
 
 /// A cloneable handle to the models that run here.
@@ -32,23 +31,23 @@ pub struct Models {
 
 struct Inner {
     files: Files,
-    /// Started with the first model.
+    /// The compute thread pool, started when the first model is used.
     threads: OnceLock<Arc<ThreadPool>>,
     meaning: Mutex<Option<Worker<Meaning>>>,
     notes: Mutex<Option<Worker<Meaning>>>,
     text: Mutex<Option<Worker<Language>>>,
 }
 
-/// Something to be done with a model, or with the reason why it cannot be loaded.
+/// A job for a model's thread. It receives the model, or the error from loading it.
 type Job<T> = Box<dyn FnOnce(Result<&mut T, ModelFault>) + Send>;
 
-/// The way to a thread that has a model.
+/// A handle to a model's thread.
 struct Worker<T> {
     name: String,
     jobs: mpsc::Sender<Job<T>>,
 }
 
-/// Set when the caller stops waiting, so that the model stops too.
+/// Sets its flag when dropped, so that the model stops when the caller stops waiting.
 struct Waiting(Arc<AtomicBool>);
 
 impl Drop for Waiting {
@@ -79,7 +78,7 @@ impl Models {
         &self.inner.files
     }
 
-    /// The name of the model that is used for something, where one is installed.
+    /// The name of the model in use for `wanted`, if one is installed.
     #[must_use]
     pub fn name(&self, wanted: Use) -> Option<String> {
         Some(self.inner.files.in_use(wanted)?.name)
@@ -93,13 +92,13 @@ impl Models {
         self.read(Use::Meaning, &self.inner.meaning, texts).await
     }
 
-    /// The name of the model that reads notes and questions about them, where one is installed.
+    /// The name of the model that embeds notes and questions about them, if one is installed.
     #[must_use]
     pub fn name_for_notes(&self) -> Option<String> {
         self.name(Use::Notes).or_else(|| self.name(Use::Meaning))
     }
 
-    /// As [`Models::meaning`], by the model of [`Models::name_for_notes`].
+    /// Like [`Models::meaning`], but uses the model named by [`Models::name_for_notes`].
     ///
     /// # Errors
     /// As [`Models::meaning`].
@@ -126,7 +125,8 @@ impl Models {
         ask(slot, name, load, read).await
     }
 
-    /// Lets `work` use the language model. Once the caller no longer waits, its last argument says so.
+    /// Runs `work` with the language model. The callback passed to `work` returns true once the caller stops
+    /// waiting.
     ///
     /// # Errors
     /// [`ModelFault::NotInstalled`] where there is no model for it, and those of `work`.
@@ -159,7 +159,7 @@ impl Models {
     }
 }
 
-/// Has the thread of the model `name` do some `work`, after starting it where there is none.
+/// Runs `work` on the thread of the model `name`, starting that thread if necessary.
 async fn ask<T: 'static, R: Send + 'static>(
     slot: &Mutex<Option<Worker<T>>>,
     name: String,
@@ -168,7 +168,7 @@ async fn ask<T: 'static, R: Send + 'static>(
 ) -> Result<R, ModelFault> {
     let (answer, answered) = oneshot::channel();
     let job: Job<T> = Box::new(move |model| {
-        // Whoever asked may be gone.
+        // The caller may have stopped waiting.
         let _ = answer.send(model.and_then(work));
     });
     {
@@ -180,7 +180,7 @@ async fn ask<T: 'static, R: Send + 'static>(
                     *slot = Some(worker);
                     None
                 }
-                // It ended because nobody asked for long.
+                // The thread exited after its idle timeout.
                 Err(mpsc::SendError(job)) => Some(job),
             },
             None => Some(job),
@@ -198,7 +198,7 @@ async fn ask<T: 'static, R: Send + 'static>(
     answered.await.unwrap_or_else(|_| Err(ended()))
 }
 
-/// Loads a model and does one job after the other with it, until there is none for a while.
+/// Loads a model and runs jobs on it in order, until the idle timeout.
 fn serve<T>(
     load: impl FnOnce() -> Result<T, ModelFault>,
     first: Job<T>,

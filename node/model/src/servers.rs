@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// How long a server on this machine may take to answer.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// The programs people use, and where each listens unless told otherwise.
+/// Common model servers and their default ports.
 const USUAL: [(&str, u16); 5] = [
     ("Ollama", 11434),
     ("LM Studio", 1234),
@@ -27,7 +27,7 @@ pub struct Server {
     pub models: Vec<String>,
 }
 
-/// Asks the usual ports of this machine for models. A port where something else listens is passed over.
+/// Probes the default ports on this machine for model servers. Ports used by other programs are skipped.
 pub async fn servers_here() -> Vec<Server> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let client = reqwest::Client::builder()

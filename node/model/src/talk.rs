@@ -1,23 +1,23 @@
-//! A conversation in the words of a chat model, and what it writes next.
+//! Formats a conversation for a chat model, and generates the reply.
 
 use crate::{
     error::ModelFault,
     language::{End, Language, best},
 };
 
-/// Who says something in a conversation.
+/// The role of a message's author.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Who {
-    /// The rules of the conversation.
+    /// The system prompt.
     System,
-    /// The one who asks.
+    /// The user.
     User,
     /// The model.
     Assistant,
 }
 
 impl Who {
-    /// As the model knows it.
+    /// The role's name in the prompt.
     fn name(self) -> &'static str {
         match self {
             Self::System => "system",
@@ -27,17 +27,17 @@ impl Who {
     }
 }
 
-/// Something that was said.
+/// One message of a conversation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Saying {
-    /// Who said it.
+    /// The author's role.
     pub(crate) who: Who,
-    /// What.
+    /// The message text.
     pub(crate) text: String,
 }
 
 impl Saying {
-    /// `text` as said by `who`.
+    /// A message with `text` from `who`.
     pub(crate) fn new(who: Who, text: impl Into<String>) -> Self {
         Self {
             who,
@@ -46,12 +46,12 @@ impl Saying {
     }
 }
 
-/// Begins and ends what somebody says, in models of the ChatML form.
+/// The ChatML token that begins a message; `END` ends one.
 const BEGIN: &str = "<|im_start|>";
 const END: &str = "<|im_end|>";
-/// A token that was written lately counts this much less, so that a small model does not go in circles.
+/// Repetition penalty: the factor that lowers the score of a recent token, so that a small model does not loop.
 const AGAIN: f32 = 1.1;
-/// How many of the last tokens count as lately.
+/// Number of most recent tokens that the repetition penalty applies to.
 const LATELY: usize = 64;
 
 impl Language {
@@ -60,15 +60,16 @@ impl Language {
         token.ok_or_else(|| ModelFault::engine(format!("the model knows no `{name}`")))
     }
 
-    /// The token that ends what somebody says.
+    /// The token that ends a message.
     pub(crate) fn end(&self) -> Result<u32, ModelFault> {
         self.control(END)
     }
 
-    /// The tokens of a conversation, up to where the model goes on with `begun`.
+    /// The prompt tokens for a conversation. They end with `begun`, the start of the reply for the model to
+    /// continue.
     ///
     /// # Errors
-    /// [`ModelFault::Engine`] where the model knows no such form.
+    /// [`ModelFault::Engine`] if the model lacks the ChatML tokens.
     pub(crate) fn prompt(&self, said: &[Saying], begun: &str) -> Result<Vec<u32>, ModelFault> {
         let tokens = self.tokens();
         let (begin, end) = (self.control(BEGIN)?, self.end()?);
@@ -84,7 +85,7 @@ impl Language {
         Ok(prompt)
     }
 
-    /// Adds what the model says next to the tokens of `text`, at most `most`; `on_text` gets it as it is written.
+    /// Generates at most `most` tokens and appends them to `text`. The new text is streamed to `on_text`.
     ///
     /// # Errors
     /// Those of [`Language::next`].

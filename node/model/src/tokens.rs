@@ -1,4 +1,4 @@
-//! The tokens of a text, by the `tokenizer.json` of its model.
+//! Tokenises text using a model's `tokenizer.json`.
 
 use std::path::Path;
 
@@ -10,16 +10,17 @@ use serde_json::Value;
 
 use crate::error::ModelFault;
 
-/// Turns texts into tokens and back. What looks like a control token in a text is plain text.
+/// Turns texts into tokens and back. Input that looks like a control token is treated as plain text.
 pub(crate) struct Tokens {
     tokenizer: Tokenizer,
     /// Applied here: `rten-text` 0.27 can panic when it maps tokens back through a normalizer of its own.
     normalizer: Option<Bert>,
-    /// As many tokens as the model knows.
+    /// The size of the model's vocabulary.
     known: u32,
-    /// Stands for what the model does not know: a space, which keeps apart what a barcode's separator does.
+    /// Replaces tokens unknown to the model. It is a space, so that fields split by a barcode separator stay
+    /// apart.
     unknown: u32,
-    /// Tokens that are no text, such as `<|im_end|>`.
+    /// Control tokens, such as `<|im_end|>`.
     controls: Vec<u32>,
 }
 
@@ -27,7 +28,7 @@ impl Tokens {
     /// Reads `tokenizer.json`.
     ///
     /// # Errors
-    /// [`ModelFault::Damaged`] where it is none, or of a kind that is not known.
+    /// [`ModelFault::Damaged`] if it is not a tokenizer file, or of an unsupported kind.
     pub(crate) fn open(path: &Path) -> Result<Self, ModelFault> {
         let damaged = |reason: String| ModelFault::damaged(path, &reason);
         let text = std::fs::read(path).map_err(|error| ModelFault::file(path, &error))?;
@@ -108,8 +109,8 @@ fn take_normalizer(file: &mut Value) -> Option<Bert> {
     }))
 }
 
-/// Adds what the tokenizer's reader insists on and some files leave out: fields with a usual value, and a token
-/// for every byte, also for those that are in no text. Gives how many tokens the model knows.
+/// Adds what the tokenizer library requires but some files omit: fields with default values, and a token for every
+/// byte, even those that never occur in text. Returns the size of the model's vocabulary.
 fn complete(file: &mut Value) -> Option<u32> {
     let model = file.get_mut("model")?.as_object_mut()?;
     model.entry("ignore_merges").or_insert(false.into());

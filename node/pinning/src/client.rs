@@ -14,17 +14,17 @@ use crate::{nanoseconds, service::texts};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_ANSWER_BYTES: usize = 16 * 1024 * 1024;
-/// Most pins and pages of one listing.
+/// Maximum number of pins in one listing; `MAX_PAGES` limits its pages.
 const MAX_PINS: usize = 100_000;
 const MAX_PAGES: usize = 1000;
-/// The longest page of the specification.
+/// The largest page size that the specification allows, in pins.
 const PAGE: usize = 1000;
-/// Characters that are kept of each text of a service.
+/// Strings from a service are truncated to this many characters.
 const MAX_TEXT: usize = 300;
 /// Without this a service lists only what is pinned.
 const ANY_STATUS: (&str, &str) = ("status", "queued,pinning,pinned,failed");
 
-/// One service.
+/// A client for one pinning service.
 pub(crate) struct Client {
     pub(crate) web: Outbound,
     pub(crate) endpoint: String,
@@ -42,7 +42,7 @@ pub(crate) fn endpoint(url: &str) -> Result<String, ApiError> {
 }
 
 impl Client {
-    /// Whether the service is one, and takes the token.
+    /// Checks that the endpoint is a pinning service and accepts the token.
     pub(crate) async fn check(&self) -> Result<(), ApiError> {
         self.page(&[("limit", "1")]).await.map(drop)
     }
@@ -63,7 +63,7 @@ impl Client {
         Err(too_many())
     }
 
-    /// Asks for a pin; gives it, and the addresses that the service wants to be dialled at.
+    /// Requests a pin. Returns it with the addresses at which the service wants to be dialled (`delegates`).
     pub(crate) async fn add(
         &self,
         what: &RemoteContent,
@@ -82,7 +82,7 @@ impl Client {
         removed.await.map(drop)
     }
 
-    /// How many pins match, and the first of them.
+    /// The number of matching pins, and the first page of them.
     async fn page(&self, query: &[(&str, &str)]) -> Result<(u64, Vec<RemotePin>), ApiError> {
         let page = self.call(Method::GET, None, query, None).await?;
         let count = page["count"].as_u64().ok_or_else(not_a_service)?;
@@ -128,7 +128,7 @@ impl Client {
     }
 }
 
-/// Pages put together. The API has no cursor: the next page is what was created `before` the oldest pin.
+/// The pages read so far. The API has no cursor: the next page is what was created `before` the oldest pin.
 #[derive(Default)]
 struct Listing {
     pins: Vec<RemotePin>,
@@ -137,9 +137,9 @@ struct Listing {
 }
 
 impl Listing {
-    /// Takes a page of the `count` pins that are left; whether it was the last.
+    /// Adds a page, and returns whether it was the last. `count` is the number of pins left, including this page.
     fn take(&mut self, count: u64, page: Vec<RemotePin>) -> Result<bool, ApiError> {
-        // Some services count only the page, so a full one is never the last.
+        // Some services report only the page's size as `count`, so a full page is never the last.
         let last = page.is_empty() || (page.len() as u64 >= count && page.len() < PAGE);
         let oldest = page.iter().min_by_key(|pin| nanoseconds(&pin.created));
         self.before = oldest.map(|pin| pin.created.clone());

@@ -1,9 +1,10 @@
 //! Who keeps which copy. Pure: reports and the time come in; reports, fetches and documents go out.
 //!
-//! A policy is known to its owner and to the nodes that keep a copy. They ask each other four times within the
-//! policy's patience. Each one that has the content repairs, so no single node is needed, not even the owner.
-//! They need no agreement either: all rank the nodes by the same hash (rendezvous hashing) and so invite the
-//! same ones. Where that gives too many copies, the lowest in rank let theirs go.
+//! A policy is known to its owner and to the nodes that keep a copy. They poll each other four times per patience
+//! period (the policy's timeout for silent nodes). Any node that has the content replaces lost copies, so no
+//! single node is needed, not even the owner. No consensus is needed either: all rank the nodes by the same hash
+//! (rendezvous hashing) and so invite the same ones. If that gives too many copies, the lowest-ranked nodes drop
+//! theirs.
 
 mod plan;
 mod record;
@@ -22,11 +23,11 @@ use crate::{
     report::{Entry, Policy, Report, Stage},
 };
 
-/// Policies are stored under this, the owner and the name.
+/// The prefix of policy documents; the owner and the name follow.
 pub(crate) const DOCUMENTS: &str = "pinning/policies/";
-/// Most policies in force of one owner.
+/// Maximum number of active policies per owner.
 pub(crate) const PER_OWNER: usize = 256;
-/// Most policies of others, in force or remembered.
+/// Maximum number of stored policies of other owners, active or not.
 const OF_OTHERS: usize = 512;
 /// How long a copy beyond the quota waits for another node to take it over, milliseconds.
 const HANDOVER_MS: u64 = 3_600_000;
@@ -37,7 +38,7 @@ struct Peer {
     asking: Option<Asking>,
     asked_ms: Option<u64>,
     answered_ms: Option<u64>,
-    /// Since when no request to it got an answer.
+    /// When requests to this peer began to go unanswered.
     failing_ms: Option<u64>,
     offers: bool,
     changes: u64,
@@ -45,7 +46,7 @@ struct Peer {
     synced: Option<(u64, u64)>,
 }
 
-/// A request on its way.
+/// A request in flight.
 #[derive(Debug)]
 struct Asking {
     changes: u64,
@@ -89,20 +90,20 @@ impl Copies {
             offer,
             records: BTreeMap::new(),
             peers: BTreeMap::new(),
-            // So that others notice a restart.
+            // Start from the clock, so that peers notice a restart.
             changes: now_ms,
             dirty: BTreeSet::new(),
         }
     }
 
-    /// Takes in a stored policy; `None` where it cannot be read.
+    /// Loads a stored policy; `None` if it cannot be parsed.
     pub(crate) fn load(&mut self, document: Value) -> Option<()> {
         let record = Record::load(document)?;
         self.records.insert(record.key(), record);
         Some(())
     }
 
-    /// What must be durable before anything is answered or sent.
+    /// Takes the changes that must be persisted before anything is answered or sent.
     pub(crate) fn take_changes(&mut self) -> Changes {
         let keys = std::mem::take(&mut self.dirty).into_iter();
         let document = |key: &String| self.records.get(key).map(Record::document);
@@ -120,7 +121,7 @@ impl Copies {
         &self.offer
     }
 
-    /// Bytes taken or promised for others.
+    /// Bytes used or reserved for other owners.
     pub(crate) fn used(&self) -> u64 {
         self.of_others().map(Record::charge).sum()
     }
@@ -163,7 +164,7 @@ impl Copies {
         }
     }
 
-    /// Takes a policy that was just signed here; unless it is a withdrawal, its content is held.
+    /// Stores a policy that this node just signed. Unless it is a withdrawal, its content is already on disk.
     pub(crate) fn set_own(&mut self, policy: Verified<Policy>, now_ms: u64) {
         let key = key(&self.me, &policy.body().name);
         let new = || Record::new(policy.clone(), now_ms);
@@ -204,7 +205,7 @@ impl Copies {
         }
     }
 
-    /// Takes the answer to a request of [`Copies::step`], or that there was none.
+    /// Handles the answer to a request from [`Copies::step`]; `answer` is `None` if none came.
     pub(crate) fn answered(&mut self, from: &Did, answer: Option<Report>, now_ms: u64) {
         let Some(peer) = self.peers.get_mut(from) else {
             return;
@@ -238,7 +239,7 @@ impl Copies {
         }
     }
 
-    /// Takes in one entry; gives its key where the policy is known now.
+    /// Merges one received entry. Returns its key if the policy is now known here.
     fn learn(&mut self, from: &Did, entry: Entry<Verified<Policy>>, now_ms: u64) -> Option<String> {
         let (owner, told) = (entry.policy.author().clone(), entry.policy.body().clone());
         let (key, mine) = (key(&owner, &told.name), owner == self.me);
@@ -270,7 +271,7 @@ impl Copies {
         let others = entry.holders.iter().filter(|node| **node != self.me);
         let seen = others.count() + usize::from(entry.stage == Stage::Holds);
         let holder = match entry.stage {
-            // It gets the newer version from this node, and then has to fetch.
+            // The peer will get the newer version from this node, and then has to fetch it.
             stage if !current && stage != Stage::Absent => Holder::at(Stage::Fetching),
             stage => Holder {
                 stage: Some(stage),
@@ -291,14 +292,14 @@ impl Copies {
         Some(key)
     }
 
-    /// Whether the offer has room for so many more bytes of an owner.
+    /// Whether this node's offer accepts `bytes` more from `owner`.
     fn admits(&self, owner: &Did, bytes: u64) -> bool {
         welcomes(&self.offer, owner)
             && self.used() + bytes <= self.offer.quota
             && self.in_force(owner) < PER_OWNER
     }
 
-    /// Whether one more policy of others can be stored, if need be in place of one that is only remembered.
+    /// Whether another owner's policy can be stored. Evicts an inactive one if necessary.
     fn make_room(&mut self) -> bool {
         if self.of_others().count() < OF_OTHERS {
             return true;
@@ -333,20 +334,20 @@ impl Copies {
         self.records.values().filter(due).map(fetch).collect()
     }
 
-    /// Whether the policy of a key still lacks this content.
+    /// Whether the policy under `key` still needs `cid` to be fetched.
     pub(crate) fn lacks(&self, key: &str, cid: &str) -> bool {
         let record = self.records.get(key);
         record.is_some_and(|it| it.stage() == Stage::Fetching && it.body().cid == cid)
     }
 
-    /// Whether a fetch may go on. A newer version of its policy may promise fewer bytes than it was allowed.
+    /// Whether a fetch may continue. A newer version of its policy may allow fewer bytes than the fetch was given.
     pub(crate) fn still_allows(&self, fetch: &Fetch) -> bool {
         let record = self.records.get(&fetch.key);
         self.lacks(&fetch.key, &fetch.cid)
             && record.is_some_and(|it| it.body().bytes >= fetch.bytes)
     }
 
-    /// Takes the end of a fetch: the bytes on disk, or none.
+    /// Records the result of a fetch: the bytes on disk, or `None` if it failed.
     pub(crate) fn fetched(&mut self, key: &str, cid: &str, bytes: Option<u64>, now_ms: u64) {
         let lacks = self.lacks(key, cid);
         let Some(record) = self.records.get_mut(key).filter(|_| lacks) else {

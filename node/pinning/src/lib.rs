@@ -1,4 +1,4 @@
-//! Storage that stays: pinning services, copies in the swarm, and Filecoin pieces.
+//! Durable storage: pinning services, copies in the swarm, and Filecoin pieces.
 //!
 //! | file | holds |
 //! |---|---|
@@ -33,15 +33,15 @@ pub use self::{
     tools::{TOOLS, Tool},
 };
 
-/// What this room needs of the rest of the node.
+/// What this crate needs from the rest of the node.
 #[async_trait]
 pub trait Host: Send + Sync + 'static {
     /// Fetches a DAG from `providers` (peer ids or multiaddrs) or anyone else and keeps it durably. Gives its
     /// bytes on disk, or [`ApiError::TooLarge`] beyond `max_bytes`.
     async fn hold(&self, root: Cid, providers: &[String], max_bytes: u64) -> Result<u64, ApiError>;
-    /// Removes from the disk what [`Host::hold`] brought, whole or in part, except `wanted`.
+    /// Deletes everything that [`Host::hold`] fetched, completely or partly, except `wanted`.
     async fn release_others(&self, wanted: &[Cid]) -> Result<(), ApiError>;
-    /// Says in the swarm's DHT that this node has a root, and `publicly` in that of IPFS if it takes part.
+    /// Announces a root in the swarm's DHT. With `publicly`, also in the IPFS DHT if the node takes part in it.
     async fn announce(&self, root: Cid, publicly: bool);
     /// The playbook's newest revision.
     fn playbook_head(&self) -> Cid;
@@ -55,23 +55,23 @@ pub trait Host: Send + Sync + 'static {
     async fn addresses(&self) -> Vec<String>;
     /// Connects to those of the multiaddrs that answer.
     async fn dial(&self, addresses: &[String]);
-    /// Offers the [`TOOLS`] of this room, or takes them away.
+    /// Registers the [`TOOLS`] of this crate, or with `None` unregisters them.
     fn offer_tools(&self, room: Option<Arc<Pinning>>);
 }
 
-/// Documents to write, or without a value to remove, in one transaction.
+/// Documents to write in one transaction; `None` deletes the document.
 type Changes = Vec<(String, Option<Value>)>;
 
-/// Most `origins` and `delegates` of a pin, by the specification.
+/// Maximum number of `origins`, and of `delegates`, per pin, from the specification.
 const MAX_ADDRESSES: usize = 20;
 
-/// One spelling for all forms of a CID.
+/// The canonical form of a CID (version 1).
 fn canonical(cid: &str) -> Result<String, ApiError> {
     let cid = parse_cid(cid)?;
     Ok(Cid::new_v1(cid.codec(), *cid.hash()).to_string())
 }
 
-/// Whether `name` is fit for a path and a terminal.
+/// Whether `name` is safe to use in a path and to print to a terminal.
 fn is_name(name: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     (1..=128).contains(&name.len()) && !name.starts_with('.') && name.bytes().all(plain)

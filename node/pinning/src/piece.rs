@@ -17,7 +17,7 @@ const V2: (u64, u64) = (0x55, 0x1011);
 
 type Node = [u8; 32];
 
-/// What a storage deal says of its data.
+/// How a storage deal identifies its data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Piece {
     /// The piece CID as deals name it, `baga…`.
@@ -32,7 +32,7 @@ pub struct Piece {
 #[derive(Debug, Default)]
 pub struct PieceHasher {
     bytes: u64,
-    /// Fewer than [`QUAD`] bytes that wait for more.
+    /// Buffered input, fewer than [`QUAD`] bytes.
     rest: Vec<u8>,
     /// Roots of whole subtrees with their heights, the highest first.
     subtrees: Vec<(u8, Node)>,

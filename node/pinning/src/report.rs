@@ -6,24 +6,24 @@ use serde_json::Value;
 
 use crate::{canonical, is_name};
 
-/// Most copies of a policy.
+/// Maximum number of copies per policy.
 pub(crate) const MAX_COPIES: u8 = 10;
-/// Bounds of a policy's patience, seconds. The lower one limits how often a stranger's policy makes nodes ask.
+/// The range of a policy's patience, in seconds. The minimum limits the polling rate that a stranger can cause.
 pub(crate) const PATIENCE_S: std::ops::RangeInclusive<u32> = 5..=86_400;
-/// Most entries of a report, and most nodes that one of them names; together they fit into a request.
+/// Maximum entries per report. With up to `MAX_NAMED` nodes named in each, a report fits into one request.
 pub(crate) const MAX_ENTRIES: usize = 768;
 pub(crate) const MAX_NAMED: usize = 12;
 /// The largest DAG, bytes; it also keeps sums of sizes from overflowing.
 pub(crate) const MAX_BYTES: u64 = 1 << 40;
 
-/// "Keep this on so many nodes", as its owner signs it.
+/// An instruction to keep content on a number of nodes, signed by its owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
     /// The swarm it is for; the content is offered to no other.
     pub swarm: String,
-    /// With the owner, what identifies it.
+    /// The policy's name, unique per owner.
     pub name: String,
-    /// A higher one replaces a lower one.
+    /// A higher version replaces a lower one.
     pub version: u64,
     /// The root, CID version 1.
     pub cid: String,
@@ -56,7 +56,7 @@ pub(crate) enum Stage {
     Absent,
     Fetching,
     Holds,
-    /// It has the content and can be fetched from, but does not count.
+    /// The node still serves the content, but does not count as a copy.
     Leaving,
 }
 
@@ -67,18 +67,18 @@ pub(crate) struct Entry<P> {
     pub(crate) stage: Stage,
     /// Other nodes that told the sender that they have a copy, and still answer.
     pub(crate) holders: Vec<Did>,
-    /// The same for those that are getting one.
+    /// Other nodes that told the sender that they are fetching a copy, and still answer.
     pub(crate) fetching: Vec<Did>,
     /// Whether the receiver is asked to keep a copy.
     pub(crate) invite: bool,
 }
 
-/// A node's state. Without entries it only asks whether the other is there and has news.
+/// A node's state. Without entries it is only a ping that checks the peer for changes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report<P = Verified<Policy>> {
     /// Whether the sender keeps files of others.
     pub(crate) offers: bool,
-    /// Differs whenever one of the sender's entries does.
+    /// A counter that changes whenever one of the sender's entries does.
     pub(crate) changes: u64,
     pub(crate) entries: Vec<Entry<P>>,
 }
@@ -106,14 +106,14 @@ impl<P> Report<P> {
 }
 
 impl Report {
-    /// The bytes that travel.
+    /// Encodes the report for the wire.
     #[must_use]
     pub fn encode(self) -> Vec<u8> {
         let signed = self.convert(|policy| Some(policy.into_signed()));
         serde_json::json!(signed).to_string().into_bytes()
     }
 
-    /// Reads a report; `None` where it is none. Entries whose policy is forged or out of bounds are left out.
+    /// Decodes a report; `None` if it is malformed. Entries whose policy is forged or out of bounds are left out.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let value: Value = serde_json::from_slice(bytes).ok()?;

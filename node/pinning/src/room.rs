@@ -1,4 +1,4 @@
-//! The handle: the machines, their documents, and what the control API asks of them.
+//! The [`Pinning`] handle: it owns the state machines, persists them, and serves the control API.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,12 +28,12 @@ use crate::{
     service::{self, Service},
 };
 
-/// All documents of this room are under this.
+/// The prefix of all documents of this crate.
 const DOCUMENTS: &str = "pinning/";
 const SETTINGS: &str = "pinning/settings";
-/// Long enough for a restart, seconds.
+/// The default patience of a policy, in seconds. Long enough for a node to restart.
 const DEFAULT_PATIENCE_S: u32 = 60;
-/// Nodes that are told of a new offer at once; the others learn of it when they next ask.
+/// How many nodes are notified of a new offer at once; the others learn of it when they next ask.
 const GREETED: usize = 32;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -58,7 +58,7 @@ pub(crate) struct State {
     running: bool,
 }
 
-/// Storage that stays; see the crate's documentation.
+/// Durable storage; see the crate's documentation.
 pub struct Pinning {
     this: Weak<Self>,
     identity: SigningIdentity,
@@ -76,11 +76,11 @@ pub struct Pinning {
 }
 
 impl Pinning {
-    /// Reads what is set up and goes on with it. `swarm` names the network that the node is in.
+    /// Loads the stored setup and resumes its work. `swarm` names the network that the node is in.
     ///
     /// # Errors
-    /// [`ApiError`] where the store or one of this room's documents cannot be read: going on without it
-    /// would remove the files that it stands for.
+    /// [`ApiError`] if the store or one of this crate's documents cannot be read. Continuing without a document
+    /// would delete the files that it keeps pinned.
     pub fn open(
         identity: SigningIdentity,
         swarm: String,
@@ -136,12 +136,12 @@ impl Pinning {
         Ok(room)
     }
 
-    /// Ends the tasks. What was being fetched is taken up again at the next start.
+    /// Stops the tasks. Interrupted fetches resume at the next start.
     pub fn stop(&self) {
         self.stopped.cancel();
     }
 
-    /// Answers another node's [`Report`]; `None` where it is none, or the store fails.
+    /// Answers another node's [`Report`]; `None` if the request is invalid or the store fails.
     pub async fn reply(&self, peer_id: &str, request: &[u8]) -> Option<Vec<u8>> {
         let from = Did::from_peer_id(peer_id).ok()?;
         let request = Report::decode(request)?;
@@ -152,12 +152,12 @@ impl Pinning {
         Some(answer.encode())
     }
 
-    /// The time by a clock that never jumps, milliseconds since 1970.
+    /// Monotonic time, in milliseconds since 1970.
     pub(crate) fn now_ms(&self) -> u64 {
         self.started.0 + self.started.1.elapsed().as_millis() as u64
     }
 
-    /// Makes what changed durable, with the `settings` if so asked, and lets the tasks act on it.
+    /// Persists pending changes, including the settings if `settings` is set, and wakes the tasks.
     pub(crate) async fn save(&self, state: &mut State, settings: bool) -> Result<(), ApiError> {
         let mut changes = state.service.take_changes();
         changes.append(&mut state.copies.take_changes());
@@ -262,7 +262,7 @@ impl Pinning {
 
     /// Signs and stores the next version.
     async fn sign(&self, state: &mut State, mut policy: Policy) -> Result<(), ApiError> {
-        // By the clock, so that it also replaces what was signed before the data was lost.
+        // Use the clock as the version, so that it also supersedes policies signed before a data loss.
         policy.version = now_ms().max(policy.version.saturating_add(1));
         let policy = Verified::sign(&self.identity, policy).map_err(ApiError::internal)?;
         state.copies.set_own(policy, self.now_ms());
@@ -340,7 +340,7 @@ impl Storage for Pinning {
             return Ok(pin);
         }
         let (pin, delegates) = client.add(&what, &self.addresses().await).await?;
-        // The service may be unable to reach this node, as behind a router.
+        // The service may be unable to dial this node, for example behind NAT.
         self.host.dial(&delegates).await;
         Ok(pin)
     }
@@ -348,7 +348,7 @@ impl Storage for Pinning {
     async fn unpin_remote(&self, service: &str, cid: &str) -> Result<Vec<RemotePin>, ApiError> {
         let (root, client) = (canonical(cid)?, self.client(service).await?);
         let mut pins = client.list(Some(cid)).await?;
-        // A service that ignores the filter must not cost the user all other pins.
+        // If the service ignores the filter, the user's other pins must not be deleted.
         pins.retain(|pin| is_of(pin, &root));
         if pins.is_empty() {
             return Err(missing(Thing::Pin, cid));

@@ -19,17 +19,17 @@ use sha2::{Digest, Sha256};
 use self::filter::Filter;
 use crate::{Changes, MAX_ADDRESSES, canonical};
 
-/// Friends are stored under this and their name.
+/// The prefix of friend documents; the friend's name follows.
 pub(crate) const FRIENDS: &str = "pinning/friends/";
-/// Pins are stored under this, the friend's name and the request id.
+/// The prefix of pin documents; the friend's name and the request id follow.
 pub(crate) const PINS: &str = "pinning/pins/";
-/// Most pins of one friend, of any status.
+/// Maximum number of pins per friend, of any status.
 const MAX_PINS: usize = 10_000;
 /// Longest pin object as JSON, bytes.
 const MAX_PIN_BYTES: usize = 8 * 1024;
 /// Longest name of a pin by the specification, characters.
 const MAX_NAME: usize = 255;
-/// A pin has failed after so many fetches.
+/// Maximum fetch attempts before a pin is marked as failed.
 const TRIES: u32 = 5;
 /// The pause after the first failed fetch, milliseconds; it doubles each time.
 const PAUSE_MS: u64 = 15_000;
@@ -128,7 +128,7 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    /// Takes in a stored friend or pin, friends first; `None` where it cannot be read.
+    /// Loads a stored friend or pin; friends must be loaded first. `None` if it cannot be read.
     pub(crate) fn load(&mut self, name: &str, document: Value) -> Option<()> {
         if let Some(name) = name.strip_prefix(FRIENDS) {
             let friend = serde_json::from_value(document).ok()?;
@@ -145,7 +145,7 @@ impl Service {
         Some(())
     }
 
-    /// What must be durable before anything is answered.
+    /// Takes the changes that must be persisted before anything is answered.
     pub(crate) fn take_changes(&mut self) -> Changes {
         std::mem::take(&mut self.changes)
     }
@@ -164,14 +164,14 @@ impl Service {
         self.friends.iter().map(view).collect()
     }
 
-    /// Ends a friend's token, so that [`Service::set_friend`] sets another.
+    /// Revokes a friend's token, so that [`Service::set_friend`] sets a new one.
     pub(crate) fn end_token(&mut self, name: &str) {
         if let Some(friend) = self.friends.get_mut(name) {
             friend.token.clear();
         }
     }
 
-    /// Sets a friend's quota. Whether the friend had no token, and so got `token`.
+    /// Sets a friend's quota. Returns `true` if the friend had no token and was given `token`.
     pub(crate) fn set_friend(&mut self, name: &str, token: &str, quota: u64) -> bool {
         let friend = self.friends.entry(name.to_owned()).or_default();
         let is_new = friend.token.is_empty();
@@ -184,7 +184,7 @@ impl Service {
         is_new
     }
 
-    /// Whether there was such a friend.
+    /// Removes a friend with all pins; returns whether the friend existed.
     pub(crate) fn remove_friend(&mut self, name: &str) -> bool {
         let Some(friend) = self.friends.remove(name) else {
             return false;
@@ -203,7 +203,7 @@ impl Service {
         new_id: String,
         now_ms: u64,
     ) -> Answer {
-        // Hashes are compared, so the time this takes says nothing of a token.
+        // Hashes are compared, so the timing leaks nothing about a token.
         let token = hash(&request.token);
         let mut friends = self.friends.iter_mut();
         let Some((name, friend)) = friends.find(|(_, friend)| friend.token == token) else {
@@ -278,14 +278,14 @@ impl Service {
         self.pins().any(|pin| pin.status() == "queued")
     }
 
-    /// Notes that a fetch runs; whether its pin is still there.
+    /// Marks a fetch as running; returns whether its pin still exists.
     pub(crate) fn fetching(&mut self, fetch: &Fetch) -> bool {
         let friend = self.friends.get_mut(&fetch.friend);
         let pin = friend.and_then(|friend| friend.pins.get_mut(&fetch.created_ms));
         pin.map(|pin| pin.fetching = true).is_some()
     }
 
-    /// Takes the end of a fetch: the bytes on disk, or why there are none.
+    /// Records the result of a fetch: the bytes on disk, or the error.
     pub(crate) fn fetched(&mut self, fetch: &Fetch, end: Result<u64, ApiError>, now_ms: u64) {
         let friend = self.friends.get_mut(&fetch.friend);
         let Some(pin) = friend.and_then(|friend| friend.pins.get_mut(&fetch.created_ms)) else {
@@ -301,7 +301,7 @@ impl Service {
                     ApiError::TooLarge(why) => (true, format!("it does not fit the quota: {why}")),
                     ApiError::Invalid { detail, .. } => (true, detail),
                     ApiError::Timeout(why) => (false, why),
-                    // What is wrong with this machine is not for friends to read.
+                    // Do not reveal this machine's internal errors to friends.
                     _ => (false, "the node could not store it".to_owned()),
                 };
                 (pin.failed, pin.details) = (last || pin.tries >= TRIES, Some(details));
@@ -320,7 +320,7 @@ impl Service {
     }
 }
 
-/// Whether `other` takes room that a pin of `root`, in place of the pin of `replaced_ms`, cannot use.
+/// Whether `other` counts against the quota for a pin of `root` that replaces the pin created at `replaced_ms`.
 fn competes(other: &Pin, root: &str, replaced_ms: Option<u64>) -> bool {
     Some(other.created_ms) != replaced_ms && other.held.as_ref().is_some_and(|it| it.0 != root)
 }
@@ -337,7 +337,7 @@ fn list(friend: &Friend, query: &[(String, String)], delegates: &[String]) -> An
     (200, Some(json!({"count": found.len(), "results": results})))
 }
 
-/// Reads the specification's `Pin`. Members that it does not name are dropped.
+/// Parses the specification's `Pin` object. Unknown fields are dropped.
 fn read_pin(body: &[u8]) -> Result<Pin, &'static str> {
     let sent: Value = serde_json::from_slice(body).map_err(|_| "the body is not JSON")?;
     let cid = sent["cid"].as_str().unwrap_or_default();
@@ -373,7 +373,7 @@ fn read_pin(body: &[u8]) -> Result<Pin, &'static str> {
     })
 }
 
-/// The texts of a JSON list.
+/// The strings of a JSON array, from its first `MAX_ADDRESSES` items.
 pub(crate) fn texts(list: &Value) -> Vec<String> {
     let items = list.as_array().into_iter().flatten().take(MAX_ADDRESSES);
     items.filter_map(Value::as_str).map(str::to_owned).collect()

@@ -1,5 +1,5 @@
-//! The two tasks: one talks to other nodes, the other fetches and releases content. Without work they wait
-//! without a timer.
+//! The two background tasks: one talks to other nodes, the other fetches and releases content. When
+//! idle they wait without a timer.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -17,17 +17,17 @@ use crate::{
 };
 
 const TICK: Duration = Duration::from_secs(1);
-/// The shortest pause between two rounds of a task, so that a flood of requests is not one of rounds.
+/// The minimum pause between two iterations of a task, so that a flood of requests cannot make it spin.
 const BREATH: Duration = Duration::from_millis(20);
 /// The pause after content could not be released.
 const RETRY: Duration = Duration::from_secs(10);
-/// Fetches at a time for the swarm, and for one owner. Friends have one each.
+/// Maximum concurrent fetches for policies; the limit per owner is below. Each friend has one fetch of its own.
 const FETCHES: usize = 4;
 const FETCHES_PER_OWNER: usize = 2;
-/// A fetch for a policy may take so many seconds, and one more for each [`SLOWEST`] bytes.
+/// The base timeout of a fetch, in seconds. One second is added per [`SLOWEST`] bytes.
 const FETCH_S: u64 = 120;
 const SLOWEST: u64 = 32 * 1024;
-/// Roots announced in the DHT after a start.
+/// Maximum number of roots announced in the DHT at startup.
 const ANNOUNCED: usize = 2000;
 
 #[derive(Clone)]
@@ -45,7 +45,7 @@ impl Job {
     }
 }
 
-/// A fetch; dropping this ends it.
+/// A running fetch; dropping this cancels it.
 struct Running {
     job: Job,
     ended: CancellationToken,
@@ -71,7 +71,7 @@ impl Pinning {
         self.spawn(Box::pin(self.clone().announce_all()));
     }
 
-    /// What the DHT knows of this node ends with the process.
+    /// Announces the stored roots again, because DHT announcements do not survive a restart.
     async fn announce_all(self: Arc<Self>) {
         let state = self.state.lock().await;
         let roots = state.copies.roots().map(|root| (root, false));
@@ -84,7 +84,7 @@ impl Pinning {
         }
     }
 
-    /// A friend wants content to be found in IPFS; whether a swarm's copy may be is its owner's choice.
+    /// Announces a friend's content in public IPFS too. For a swarm's copy, that is left to its owner.
     fn announce(self: Arc<Self>, root: Cid, for_friend: bool) {
         let this = self.clone();
         self.spawn(Box::pin(async move {
@@ -96,7 +96,7 @@ impl Pinning {
         spawn_until(self.stopped.clone(), task);
     }
 
-    /// Saves for a task, which has nobody to tell but the log. A store that fails stops the node.
+    /// Saves from a background task, which can only log an error. A store failure stops the node anyway.
     async fn settle(&self, state: &mut State) {
         if let Err(error) = self.save(state, false).await {
             tracing::error!(%error, "a change of pins or copies was not stored");
@@ -128,7 +128,7 @@ impl Pinning {
         let (mut running, mut kept_head) = (Vec::new(), None);
         loop {
             self.follow_playbook(&mut kept_head).await;
-            // Nothing new is fetched before the room of what failed or went is free again.
+            // Free the space of failed and dropped content before fetching anything new.
             if let Err(error) = self.release(&mut running).await {
                 tracing::warn!(%error, "content that is no longer kept stays on disk for now");
                 tokio::time::sleep(RETRY).await;
@@ -180,7 +180,7 @@ impl Pinning {
             Job::Friend(fetch) => state.service.fetching(fetch),
             Job::Swarm(fetch) => state.copies.still_allows(fetch),
         });
-        // What is let go must be so on disk before its blocks are removed.
+        // Persist the release of content before its blocks are removed.
         self.save(&mut state, false).await?;
         let mut wanted = BTreeSet::new();
         let roots = state.service.roots().chain(state.copies.roots());
@@ -201,7 +201,7 @@ impl Pinning {
     }
 
     fn start_fetches(self: &Arc<Self>, state: &mut State, running: &mut Vec<Running>) {
-        // One that ended since the last release may have left blocks behind.
+        // A fetch that ended since the last release may have left blocks behind.
         if running.iter().any(|fetch| fetch.ended.is_cancelled()) {
             return;
         }
@@ -255,7 +255,7 @@ impl Pinning {
             tracing::info!(cid = job.root(), %error, "content to be kept was not fetched");
         }
         let (mut state, now) = (self.state.lock().await, self.now_ms());
-        // Given up while it waited for the lock: its blocks may be gone already.
+        // The fetch was cancelled while it waited for the lock, so its blocks may be gone already.
         if ended.is_cancelled() {
             return;
         }

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 
 use crate::Pinning;
 
-/// Pins that a result lists, so that it fits into a model's context.
+/// Maximum number of pins in a result, so that it fits into a model's context.
 const LISTED: usize = 50;
 
-/// A tool of this room.
+/// A tool of this crate.
 #[derive(Clone, Copy, Debug)]
 pub struct Tool {
     /// Its name.

@@ -1,8 +1,8 @@
-//! Goals that run by time or by event.
+//! Goals triggered by time or by an event.
 //!
-//! `words` reads when, `trigger` calculates the next time, and the [`Scheduler`] keeps schedules and runs in the store.
-//! A run is two transactions: one takes it off the schedule, one records and delivers its result. So a result is
-//! delivered once, wherever the node is killed.
+//! `words` parses time expressions, `trigger` calculates the next due time, and the [`Scheduler`] keeps schedules
+//! and runs in the store. A run is two transactions: one claims it from the schedule, one records and delivers its
+//! result. So a result is delivered once, no matter when the node is killed.
 
 mod runs;
 mod scheduler;
@@ -32,16 +32,16 @@ pub trait Host: Send + Sync {
     async fn check(&self, spec: &mut NewSchedule) -> Result<(), ApiError>;
     /// Runs the goal within its budget, and notes the `approvals` that it leaves waiting.
     async fn run(&self, spec: &NewSchedule, approvals: &mut Vec<u64>) -> (RunStatus, String);
-    /// What became of these approvals, once none waits any more.
+    /// The outcome of these approvals; `None` while any is still pending.
     fn answered(&self, approvals: &[u64]) -> Option<(RunStatus, String)>;
-    /// Whether a scheduled goal could change something without asking, so that it must not be tried twice.
+    /// Whether a scheduled goal could change something without approval, and so must not be retried.
     fn may_act(&self) -> bool;
     /// The writes that put a result into the twin's inbox and, with `to_did`, its outbox.
     ///
     /// # Errors
-    /// Why it cannot be sent.
+    /// If the result cannot be sent.
     fn messages(&self, spec: &NewSchedule, run: &Run) -> Result<Batch, ApiError>;
-    /// Draws the user's attention to a result that is stored.
+    /// Notifies the user of a stored result.
     fn notify(&self, run: &Run);
     /// Posts a result to a web hook.
     async fn post(&self, url: &str, run: &Run) -> Result<(), ApiError>;

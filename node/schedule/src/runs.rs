@@ -1,4 +1,4 @@
-//! The life of a run: taken off its schedule, run, recorded and delivered.
+//! The life cycle of a run: claimed from its schedule, executed, recorded and delivered.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,17 +20,17 @@ use crate::{
     words::reminder,
 };
 
-/// Timers stand still while a machine sleeps, so the wall clock is read at least this often.
+/// Maximum seconds between reads of the wall clock, because timers pause while the machine is suspended.
 const CLOCK_CHECK_S: i64 = 15;
-/// How often events and folders are looked at; what happens in between makes one run.
+/// The polling interval for events and folders, in seconds. All changes within one interval cause one run.
 const WATCH_S: i64 = 2;
-/// A run that is later counts as missed.
+/// A run that is more than this many seconds late counts as missed.
 const GRACE_S: i64 = 120;
-/// A schedule that is due so much later than it should be was moved on by a wrong clock.
+/// A due time more than this many seconds later than expected is assumed to come from a wrong clock.
 const WRONG_CLOCK_S: i64 = 2 * 24 * 3600;
-/// A goal that ends the node must not do so for ever.
+/// Maximum starts of one run, so that a goal that crashes the node cannot cause a crash loop.
 const MAX_STARTS: u32 = 3;
-/// With pauses that double up to an hour, this is about a day.
+/// Maximum attempts to post to a web hook. The backoff doubles up to an hour, so they span about a day.
 const MAX_POSTS: u32 = 32;
 const HISTORY: u64 = 2000;
 const GOALS_AT_ONCE: usize = 2;
@@ -81,7 +81,7 @@ impl Scheduler {
         }
     }
 
-    /// When `entry` became due, if it has; moves it past that.
+    /// If `entry` is due, returns when it became due and advances it to its next occurrence.
     async fn advance(&self, entry: &mut Entry, now: i64) -> Result<Option<i64>, ApiError> {
         let before = entry.seen;
         match &entry.trigger {
@@ -148,8 +148,8 @@ impl Scheduler {
         }
     }
 
-    /// Turns what is due into jobs, and returns the seconds until the next look. With `watches` it looks at events and
-    /// folders too.
+    /// Turns due schedules into jobs, and returns the seconds until the next check. With `watches`
+    /// it also polls events and folders.
     pub(crate) async fn claim_due(&self, watches: bool) -> Result<i64, ApiError> {
         let state = &mut *self.state.lock().await;
         let (now, mut pause) = (self.host.now().as_second(), CLOCK_CHECK_S);
@@ -205,7 +205,7 @@ impl Scheduler {
         Ok(pause)
     }
 
-    /// The jobs that are ready and that nobody works on.
+    /// Claims the jobs that are ready and not yet in progress.
     pub(crate) async fn take_jobs(&self) -> Vec<Job> {
         let mut state = self.state.lock().await;
         let ready = state
@@ -246,7 +246,7 @@ impl Scheduler {
         if !is_news {
             return record(&job, Batch::new()).await;
         }
-        // A full inbox or outbox must not cost the result.
+        // A full inbox or outbox must not cause the result to be lost.
         if let Err(error) =
             async { record(&job, self.host.messages(&job.spec, &job.run)?).await }.await
         {
@@ -301,7 +301,7 @@ impl Scheduler {
     }
 
     async fn post(&self, mut job: Job) -> Result<(), ApiError> {
-        // From the second try on, the error is that of the try before.
+        // On a retry, `delivery_error` is from the previous post, not from the messages, and is discarded.
         let of_messages = job.run.delivery_error.take().filter(|_| job.posts == 0);
         let failure = self
             .host

@@ -55,9 +55,9 @@ pub(crate) struct Entry {
     pub(crate) state: ScheduleState,
     /// When it is due next, in Unix seconds.
     pub(crate) due: Option<i64>,
-    /// The last event that was looked at, or the folder's fingerprint.
+    /// The sequence number of the last event checked, or the folder's fingerprint.
     pub(crate) seen: u64,
-    /// What made it due, until its run is made.
+    /// What triggered the schedule; set only until the run is created.
     #[serde(skip)]
     pub(crate) cause: Option<String>,
 }
@@ -125,7 +125,7 @@ pub(crate) async fn fingerprint(folder: &Path) -> std::io::Result<u64> {
     .await?
 }
 
-/// A copy of what the store holds, changed only after the store was.
+/// An in-memory copy of the stored state, updated only after the store is written.
 pub(crate) struct State {
     pub(crate) entries: BTreeMap<u64, Entry>,
     pub(crate) jobs: BTreeMap<u64, Job>,
@@ -194,7 +194,7 @@ impl Scheduler {
         }))
     }
 
-    /// Makes a schedule count from now. A single run that is overdue stays due.
+    /// Activates a schedule from now on. An overdue one-time schedule stays due.
     async fn activate(&self, entry: &mut Entry) -> Result<(), ApiError> {
         entry.state = ScheduleState::Active;
         match &entry.trigger {
@@ -212,7 +212,7 @@ impl Scheduler {
                     ))
                 })?;
             }
-            // A clock that was set back must not bring a run again.
+            // Setting the clock back must not repeat a run.
             repeating => {
                 entry.due = repeating
                     .next(self.host.now().as_second(), &entry.zone())
@@ -340,7 +340,7 @@ impl Schedules for Scheduler {
         {
             if let Some(outcome) = self.host.answered(&run.approvals) {
                 (run.status, run.output) = outcome;
-                // Runs are kept for longer than approvals.
+                // Store the outcome, because runs are kept for longer than approvals.
                 self.store
                     .write(Batch::new().document(name(RUNS, run.id), json!(run)))
                     .await?;

@@ -12,19 +12,19 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Trigger {
     Once(i64),
-    /// Elapsed time, whatever the time zone does.
+    /// A fixed interval of elapsed time, unaffected by time zone changes.
     Interval {
         start: i64,
         seconds: i64,
     },
-    /// Five fields, in local time.
+    /// A cron expression of five fields, in local time.
     Cron(String),
     Event(EventType),
     Folder(PathBuf),
 }
 
 impl Trigger {
-    /// The first time after `after`; `None` if there is none, or it does not go by time.
+    /// The first due time after `after`; `None` if there is none, or the trigger is not time-based.
     pub(crate) fn next(&self, after: i64, zone: &TimeZone) -> Option<i64> {
         match self {
             Self::Once(at) => (*at > after).then_some(*at),
@@ -51,8 +51,8 @@ fn next_by_cron(line: &str, after: Timestamp, zone: &TimeZone) -> Option<Timesta
                 .timestamp(),
         );
     }
-    // With several hours croner 5.1 drops a run when the clocks go forward and doubles one when they go back, so it
-    // gets the wall clock alone.
+    // If several hours are listed, croner 5.1 skips a run when the clocks go forward and repeats one when they go
+    // back. So it is given local time without a zone.
     let mut local = zone.to_datetime(after);
     loop {
         local = cron.find_next_occurrence(&local, false).ok()?;

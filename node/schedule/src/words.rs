@@ -1,4 +1,4 @@
-//! Reads when something is to happen. Pure. Every word must be understood: a guess would run at the wrong time.
+//! Parses time expressions. Pure. Every word must be understood, because a guess would run at the wrong time.
 
 use std::sync::LazyLock;
 
@@ -12,7 +12,7 @@ use regex::Regex;
 
 use crate::trigger::Trigger;
 
-/// Why words name no time to run at.
+/// Why an expression gives no usable trigger.
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub(crate) enum WhenError {
     #[error(
@@ -25,7 +25,7 @@ pub(crate) enum WhenError {
     Loop,
 }
 
-/// In the order of cron, from 0.
+/// The weekdays, indexed as in cron (Sunday is 0).
 const WEEKDAYS: [&str; 7] = [
     "sunday",
     "monday",
@@ -35,7 +35,7 @@ const WEEKDAYS: [&str; 7] = [
     "friday",
     "saturday",
 ];
-/// Parts of the day, each with the hour it means by itself.
+/// Parts of the day, each with its default hour.
 const DAY_PARTS: [(&str, i8); 4] = [
     ("morning", 9),
     ("afternoon", 15),
@@ -47,7 +47,7 @@ const NUMBERS: [&str; 12] = [
     "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten", "eleven",
     "twelve",
 ];
-/// No time is longer in words.
+/// The maximum length of a time expression, in words.
 const MAX_WORDS: usize = 12;
 
 #[allow(
@@ -62,7 +62,7 @@ static CLOCK: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"\bat (\d{1,2})(?:[:.](\d\d))? ?(am|pm|o'clock)?\b"));
 static WITHOUT_AT: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?:^| )(?:at )?(\d\d?(?:(?:[:.]\d\d)? ?[ap]m|:\d\d))\b"));
-/// Speaks of a day or a repetition.
+/// Matches text that mentions a day or a repetition.
 static CALENDAR: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)\b(?:every|each|next|until|except|before|after|between|tomorrow|tonight|(?:mon|tues|wednes|thurs|fri|satur|sun|week|to)?days?|(?:week|weekend|month|year)s?|january|february|march|april|may|june|july|august|september|october|november|december|\d+(?:st|nd|rd|th)|\d+[./-]\d+|at \d+\w*)\b",
@@ -79,7 +79,7 @@ static APPOINT: LazyLock<Regex> = LazyLock::new(|| {
         r"(?i)^\s*(?:(?:please|(?:can|could|would|will) you)\s+)*(?:schedule|set up|arrange|plan)\s+((?:an?|my|our)\s+(?:\w+\s+){0,2}(?:meeting|appointment|call|interview)\s+(?:with|about|at|in|on|for|next|this|tomorrow|tonight|\w+day)\b[^;\n]*?)[\s.!?]*$",
     )
 });
-/// A condition, a second order or a time of day: none is part of what an appointment is.
+/// Matches a condition, a second instruction or a time of day. An appointment's subject may contain none of them.
 static MORE: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)\b(?:if|unless|and|but|or|not|then|noon|midnight|morning|afternoon|evening|night|\d+ ?[ap]m)\b|[.?!,:]\s|\d:\d",
@@ -177,7 +177,7 @@ fn in_words(when: &str, now: &ZonedDateTime) -> Option<Trigger> {
     }
 }
 
-/// The time of day. `part` is the hour of a part of the day that was named with it.
+/// Parses the time of day. `part` is the default hour of the part of the day, if one was named.
 fn clock(found: &regex::Captures<'_>, part: Option<i8>) -> Option<Time> {
     let field = |at| found.get(at).map(|one| one.as_str());
     let hour = match (field(1)?.parse::<i8>().ok()?, field(3)) {
@@ -288,7 +288,7 @@ fn once(words: &[&str], time: Option<Time>, now: &ZonedDateTime) -> Option<Times
             })?
         }
         ["next", "week"] => first(tomorrow, 1)?,
-        // "Sun" and "sat" are other words too.
+        // "Sun" and "sat" are also ordinary words, so an abbreviation alone is rejected.
         [word] if word.len() == 3 => return None,
         ["next", day] => first(tomorrow, weekday(day)?)?,
         ["on" | "this", day] | [day] => match weekday(day) {
@@ -307,7 +307,7 @@ fn named_date(words: &[&str], soonest: Date) -> Option<Date> {
         .copied()
         .filter(|word| !["on", "the", "of"].contains(word))
         .collect();
-    // Figures sort before letters.
+    // Digits sort before letters, so the day comes first.
     words.sort_unstable();
     let [day, month] = words[..] else {
         return None;
@@ -325,10 +325,10 @@ fn named_date(words: &[&str], soonest: Date) -> Option<Date> {
         .find(|date| *date >= soonest)
 }
 
-/// What a goal such as "Remind me to call Anna" is to remind of.
+/// The subject of a reminder goal such as "Remind me to call Anna".
 pub(crate) fn reminder(goal: &str) -> Option<&str> {
     let text = REMIND.captures(goal)?.get(1)?.as_str();
-    // "Remind me if …" needs a look first.
+    // "Remind me if …" has a condition to check, so it is not a plain reminder.
     (!text.starts_with("if ") && !text.starts_with("when "))
         .then(|| without_lead(text).unwrap_or(text))
 }
@@ -339,8 +339,8 @@ fn without_lead(text: &str) -> Option<&str> {
         .find_map(|lead| text.strip_prefix(lead))
 }
 
-/// Splits a goal for later into when and what: "Remind me tomorrow at 9 to call Anna", "Every Monday check the disk".
-/// `is_order` tells an order from a statement such as "Every Monday I swim".
+/// Splits a goal into when and what: "Remind me tomorrow at 9 to call Anna", "Every Monday check the disk".
+/// `is_order` distinguishes an instruction from a statement such as "Every Monday I swim".
 #[must_use]
 pub fn split_goal(goal: &str, is_order: impl Fn(&str) -> bool) -> Option<(String, String)> {
     let now = ZonedDateTime::now();
@@ -349,7 +349,8 @@ pub fn split_goal(goal: &str, is_order: impl Fn(&str) -> bool) -> Option<(String
         .map_or(goal, |text| text.as_str())
         .split_whitespace()
         .collect();
-    // A reminder may have its time before the matter, after it, or in part each; so may "Check the disk every hour".
+    // In a reminder the time may come before the subject, after it, or both. The same holds for
+    // "Check the disk every hour".
     let checks = words
         .first()
         .is_some_and(|verb| verb.eq_ignore_ascii_case("check"))
@@ -373,7 +374,7 @@ pub fn split_goal(goal: &str, is_order: impl Fn(&str) -> bool) -> Option<(String
                 words[head..end].join(" "),
             );
             let is_once = matches!(in_words(when, &now)?, Trigger::Once(_));
-            // A part of the time that was not understood must not end up in the matter.
+            // A part of the time that was not understood must not end up in the subject.
             if tail > 0 && (CALENDAR.is_match(&what) || checks && is_once) {
                 return None;
             }
@@ -387,7 +388,7 @@ pub fn split_goal(goal: &str, is_order: impl Fn(&str) -> bool) -> Option<(String
                 return None;
             }
             let what = match reminded {
-                // "That the meeting is at 3" needs its end.
+                // "That the meeting is at 3" must keep its trailing time.
                 Some(_) if what.starts_with("that ") => {
                     format!("Remind me {}", words[head..].join(" "))
                 }
@@ -420,7 +421,7 @@ pub(crate) fn appointment_at(goal: &str, now: &ZonedDateTime) -> Option<Appointm
         let Trigger::Once(start_s) = in_words(when, now)? else {
             return None;
         };
-        // Words with a time of day take no second one; "in 2 days" keeps that of now.
+        // Appending a time fails to parse if there already is one; "in 2 days" keeps the current time of day.
         let has_hour = when.starts_with("in ")
             || DAY_PARTS.iter().any(|(part, _)| when.contains(part))
             || in_words(&format!("{when} at 23:59"), now).is_none();

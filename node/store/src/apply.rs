@@ -1,4 +1,4 @@
-//! What a batch does to the tables, inside a transaction someone else begins and ends.
+//! Applies a batch to the tables, inside a transaction that the caller begins and ends.
 
 use std::collections::BTreeSet;
 
@@ -127,7 +127,7 @@ fn apply_op(
     Ok(())
 }
 
-/// Takes a tool out, and says whether it was there.
+/// Removes a tool and returns whether it existed.
 fn remove_tool(txn: &WriteTransaction, name: &str) -> Result<bool, StoreError> {
     let mut table = txn.open_table(TOOLS.definition())?;
     let found = table.remove(name)?.is_some();
@@ -164,7 +164,7 @@ fn append_memory(
     Ok(entry)
 }
 
-/// Changes what is known of an artifact, and says whether it is there.
+/// Updates an artifact's metadata and returns whether the artifact exists.
 fn update_artifact(
     txn: &WriteTransaction,
     cid: &str,
@@ -181,8 +181,8 @@ fn update_artifact(
     Ok(true)
 }
 
-/// Appends to a log under the next sequence number. The newest record is never trimmed, so the next
-/// number follows from it and no number comes twice.
+/// Appends to a log under the next sequence number. The newest record is never trimmed, so the next number can
+/// be derived from it and no number is reused.
 fn append(txn: &WriteTransaction, log: BySeq, bytes: &[u8]) -> Result<u64, StoreError> {
     let mut table = txn.open_table(log.definition())?;
     let last = table.last()?.map(|(seq, _)| seq.value());
@@ -207,7 +207,7 @@ pub(crate) fn last_of_twin(
     Ok(newest.map(|(key, _)| key.value().1))
 }
 
-/// The sequence number of its oldest.
+/// The sequence number of a twin's oldest record in a table of twins' records.
 pub(crate) fn first_of_twin(
     table: &impl ReadableTable<(&'static str, u64), &'static [u8]>,
     twin_id: &str,
@@ -274,7 +274,7 @@ fn trim_of_twin(
     ) else {
         return Ok(());
     };
-    // Without gaps: the last `max` are those above `last - max`.
+    // Sequence numbers have no gaps, so the last `max` are those above `last - max`.
     for seq in first..=last.saturating_sub(max.max(1)) {
         table.remove((twin_id, seq))?;
     }

@@ -28,7 +28,7 @@ pub struct Batch {
     by_outsiders: bool,
 }
 
-/// What a committed [`Batch`] was given by the store.
+/// The results of a committed [`Batch`], such as the sequence numbers the store assigned.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct BatchOutcome {
     /// The memory entries, in the order they were added.
@@ -37,11 +37,11 @@ pub struct BatchOutcome {
     pub events: Vec<u64>,
     /// The sequence numbers of the audit records, in the order they were added.
     pub audits: Vec<u64>,
-    /// The tools that were there to be removed.
+    /// The removed tools that existed.
     pub removed_tools: Vec<String>,
     /// The received messages, in the order they were added.
     pub messages: Vec<InboxMessage>,
-    /// How many messages of [`Batch::read_messages`] were there.
+    /// How many messages of [`Batch::read_messages`] existed.
     pub read: usize,
     /// The artifacts of [`Batch::known_artifact_status`] that this node does not hold.
     pub unknown_artifacts: Vec<String>,
@@ -59,8 +59,8 @@ impl Batch {
         self.ops.is_empty()
     }
 
-    /// Marks a batch that anybody outside can cause as often as they like. Its events and audit records are
-    /// left out where there were many of the kind lately, so that they cannot push others out of the logs.
+    /// Marks a batch that outsiders can trigger at will. Its events and audit records are rate-limited (dropped
+    /// if there were many such batches lately), so that they cannot push other entries out of the logs.
     pub fn by_outsiders(mut self) -> Self {
         self.by_outsiders = true;
         self
@@ -75,7 +75,7 @@ impl Batch {
         self
     }
 
-    /// Writes into the audit records how many batches before this one lost theirs.
+    /// Notes in the audit records how many preceding batches had their log entries dropped.
     pub(crate) fn noting_omitted(mut self, omitted: u64) -> Self {
         for op in &mut self.ops {
             if let Op::Audit(record) = op
@@ -134,7 +134,7 @@ impl Batch {
         }))
     }
 
-    /// Empties an entry of a twin's memory, which no read returns from then on. Its number stays taken.
+    /// Blanks an entry of a twin's memory, so that no read returns it. Its sequence number is not reused.
     pub fn forget(self, entry: MemoryEntry) -> Self {
         self.with(Op::Memory(MemoryEntry {
             id: String::new(),
@@ -156,12 +156,12 @@ impl Batch {
         self.with(Op::Tool(record))
     }
 
-    /// Removes a tool, if it is there. What was granted of its name stays granted.
+    /// Removes a tool if it exists. Grants for its name are kept.
     pub fn remove_tool(self, name: impl Into<String>) -> Self {
         self.with(Op::RemoveTool(name.into()))
     }
 
-    /// Says whether a twin may call a tool.
+    /// Sets whether a twin may call a tool.
     pub fn allow(self, twin_id: impl Into<String>, tool: impl Into<String>, allowed: bool) -> Self {
         self.with(Op::Allow {
             twin_id: twin_id.into(),
@@ -170,16 +170,16 @@ impl Batch {
         })
     }
 
-    /// Forgets everything that was said of who may call a tool.
+    /// Removes all grants and denials for a tool.
     pub fn revoke(self, tool: impl Into<String>) -> Self {
         self.with(Op::Revoke(tool.into()))
     }
 
-    /// Puts a message into its twin's inbox, under a number of the store's. `until_s` is when its age
-    /// rules it out, `now_s` is now, both in seconds since 1970. The whole batch fails with
-    /// [`StoreError::Duplicate`] where the twin received this sender's message of this id before,
-    /// with [`StoreError::Stale`] where that cannot be told any more, and with [`StoreError::Full`]
-    /// where the inbox has no room but for what would push out something that was not read.
+    /// Puts a message into its twin's inbox; the store assigns the sequence number. `until_s` is when the
+    /// message expires and `now_s` is the current time, both in seconds since 1970. The whole batch fails with
+    /// [`StoreError::Duplicate`] if the twin already received this id from this sender, with
+    /// [`StoreError::Stale`] if that can no longer be determined, and with [`StoreError::Full`] if making room
+    /// would evict an unread message.
     pub fn receive(self, message: InboxMessage, until_s: u64, now_s: u64) -> Self {
         self.with(Op::Receive {
             message,
@@ -188,7 +188,7 @@ impl Batch {
         })
     }
 
-    /// As [`Batch::receive`], for a message that this node wrote itself and that so cannot be replayed.
+    /// Like [`Batch::receive`], for a message that this node wrote itself, which cannot be a replay.
     pub fn receive_own(self, message: InboxMessage) -> Self {
         self.with(Op::Receive {
             message,
@@ -197,8 +197,8 @@ impl Batch {
         })
     }
 
-    /// As [`Batch::receive`], of somebody the twin has not dealt with: strangers share a part of the
-    /// inbox and of what is remembered.
+    /// Like [`Batch::receive`], for a sender the twin has not dealt with. Strangers share a limited part of the
+    /// inbox and of the replay cache.
     pub fn receive_of_stranger(self, message: InboxMessage, until_s: u64, now_s: u64) -> Self {
         self.with(Op::Receive {
             message,
@@ -207,7 +207,7 @@ impl Batch {
         })
     }
 
-    /// Marks messages of a twin's inbox as read, as far as they are there.
+    /// Marks messages of a twin's inbox as read, skipping those that do not exist.
     pub fn read_messages(self, twin_id: impl Into<String>, seqs: Vec<u64>) -> Self {
         self.with(Op::ReadMessages {
             twin_id: twin_id.into(),
@@ -215,20 +215,20 @@ impl Batch {
         })
     }
 
-    /// Puts a message under way into the outbox, replacing what is known of it. The whole batch fails
-    /// with [`StoreError::Full`] where too many are under way.
+    /// Puts a pending message into the outbox, replacing any earlier record of it. The whole batch fails with
+    /// [`StoreError::Full`] if too many are pending.
     pub fn outgoing(self, message: OutboxMessage) -> Self {
         self.with(Op::Outgoing(message))
     }
 
-    /// Puts what a try changed of a message into the outbox, where it is still under way and no other
-    /// try of it has ended since it was read: a slow try does not bring back what arrived meanwhile.
+    /// Updates an outbox message after a delivery attempt, if it is still pending and no other attempt has
+    /// ended since it was read. A slow attempt thus cannot requeue a message that was delivered meanwhile.
     pub fn outgoing_tried(self, message: OutboxMessage) -> Self {
         self.with(Op::OutgoingTried(message))
     }
 
-    /// Takes a message out of the outbox and keeps what became of it. Of one that is not there it only
-    /// corrects that it expired, where it was delivered after all.
+    /// Removes a message from the outbox and records its outcome. If it is no longer in the outbox, the only
+    /// possible change is from expired to delivered.
     pub fn outgoing_settled(
         self,
         twin_id: impl Into<String>,
@@ -255,7 +255,7 @@ impl Batch {
         self
     }
 
-    /// Appends to the audit log. The record's `seq` is not looked at.
+    /// Appends to the audit log. The record's `seq` is ignored.
     pub fn audit(self, record: AuditRecord) -> Self {
         self.with(Op::Audit(record))
     }
@@ -323,7 +323,7 @@ impl Batch {
         self.with(Op::Peers(multiaddrs))
     }
 
-    /// Puts or forgets a task's record.
+    /// Puts or removes a task's record.
     pub fn task(self, change: Change) -> Self {
         self.with(Op::Task(change))
     }
@@ -348,12 +348,12 @@ impl Batch {
         })
     }
 
-    /// Takes a document away, if it is there.
+    /// Removes a document if it exists.
     pub fn document_gone(self, name: impl Into<String>) -> Self {
         self.with(Op::DocumentGone(name.into()))
     }
 
-    /// Encodes the records, so that the writer need not and a bad one fails here.
+    /// Encodes the records up front, so that the writer thread need not and an invalid record fails here.
     pub(crate) fn prepare(self) -> Result<Prepared, StoreError> {
         let ops = self
             .ops

@@ -1,8 +1,8 @@
-//! Log records that nobody waits for. They join the writer's next commit.
+//! Log records whose callers do not wait for the disk. They join the writer's next commit.
 
 use crate::batch::Prepared;
 
-/// Beyond this, callers wait for the disk, so that a slow one cannot fill memory.
+/// Maximum bytes of deferred records. Beyond it callers wait, so that a slow disk cannot fill memory.
 const MAX_BYTES: usize = 4 * 1024 * 1024;
 
 #[derive(Debug, Default)]

@@ -1,18 +1,18 @@
-//! Documents by name: JSON of the node's own that is kept whole and read back whole, such as held
-//! mail, credentials and notices. A name is a path; what lies under a prefix can be listed.
+//! Named documents: the node's own JSON values, written and read whole, such as held mail, credentials and
+//! notices. A name is a path; documents can be listed by prefix.
 
 use redb::{ReadableTable, WriteTransaction};
 use serde_json::Value;
 
 use crate::{error::StoreError, store::Store, tables::DOCUMENTS};
 
-/// Takes a document away, if it is there.
+/// Removes a document if it exists.
 pub(crate) fn remove(txn: &WriteTransaction, name: &str) -> Result<(), StoreError> {
     txn.open_table(DOCUMENTS.definition())?.remove(name)?;
     Ok(())
 }
 
-/// Reads; see those of the other records for their errors.
+/// Document reads. They return the same errors as the store's other reads.
 impl Store {
     /// The document with a name.
     ///

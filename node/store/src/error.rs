@@ -1,10 +1,10 @@
-//! Why the store could not do as asked.
+//! The store's errors.
 
 use std::{io, path::PathBuf, sync::Arc};
 
 use pagi_api::ApiError;
 
-/// An error of the store. Cheap to clone: one failed commit answers many writers.
+/// An error of the store. Cheap to clone, because one failed commit is reported to many writers.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
@@ -27,7 +27,7 @@ pub enum StoreError {
         /// The latest schema version this program can read.
         supported: u64,
     },
-    /// The file is no store, or it was damaged outside this program.
+    /// The file is not a store, or it was damaged outside this program.
     #[error("{} is not a readable store: {reason}", path.display())]
     Damaged {
         /// The file.
@@ -53,23 +53,23 @@ pub enum StoreError {
         /// The missing key.
         key: String,
     },
-    /// The write brings something that was there before and may come once only.
+    /// The write repeats a record that may be written only once.
     #[error("`{key}` was in table `{table}` before")]
     Duplicate {
         /// The table.
         table: &'static str,
-        /// What came again.
+        /// The duplicate key.
         key: String,
     },
-    /// The write brings something so old that nobody can tell whether it was there before.
+    /// The record is too old to tell whether it is a duplicate.
     #[error("`{key}` is too old to tell whether it was in table `{table}` before")]
     Stale {
         /// The table.
         table: &'static str,
-        /// What came too late.
+        /// The stale key.
         key: String,
     },
-    /// The table holds as much as it may.
+    /// The table has reached its limit.
     #[error("table `{table}` is full: it holds {limit} records")]
     Full {
         /// The table.
@@ -100,11 +100,11 @@ pub enum StoreError {
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         source: Arc<io::Error>,
     },
-    /// The database refused. Where a commit failed, the write is there whole or not at all, and
-    /// only opening the store again tells which.
+    /// The database returned an error. After a failed commit the write is either complete or absent; only
+    /// reopening the store tells which.
     #[error("the database failed: {0}")]
     Database(#[source] Arc<redb::Error>),
     /// The store was closed before the write was queued, or before the read.
@@ -123,7 +123,7 @@ impl StoreError {
         }
     }
 
-    /// What the system answered, where it refused to read or write.
+    /// The kind of I/O error, if the operating system refused a read or write.
     #[must_use]
     pub fn refusal(&self) -> Option<io::ErrorKind> {
         match self {
@@ -136,7 +136,7 @@ impl StoreError {
         }
     }
 
-    /// Whether there was no room: on the disk, in the user's quota, or in the largest file allowed.
+    /// Whether the disk was full, the user's quota was exceeded, or the file size limit was reached.
     #[must_use]
     pub fn is_out_of_room(&self) -> bool {
         use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};

@@ -1,5 +1,5 @@
-//! Which events go when the log is full: what this node heard of others goes before what it did itself,
-//! for others may say as much as they like.
+//! Eviction from a full event log. Events about other nodes are evicted before this node's own, because other
+//! nodes can send any number of them.
 
 use std::borrow::Cow;
 
@@ -12,21 +12,21 @@ use crate::{
     tables::{EVENTS, EVENTS_OF_OTHERS},
 };
 
-/// One in so many events may be of others before theirs go first.
+/// Events about other nodes are evicted first once they exceed 1/N of the log's capacity; this is N.
 const SHARE_OF_OTHERS: u64 = 16;
 
-/// Whether an event tells of another node: of a twin there, or of a task it offers.
+/// Whether an event is about another node: one of its twins, or a task it offers.
 fn is_of_others(kind: EventType, source: &str, subject: Option<&str>) -> bool {
     let told = match kind {
         EventType::TwinOnline => true,
-        // That of this node has no subject.
+        // This node's own events of these types have no subject.
         EventType::TaskBroadcast | EventType::Custom(_) => subject.is_some(),
         _ => false,
     };
     told && source == "swarm"
 }
 
-/// Notes the event at `seq`, which was just appended, where it is of others.
+/// Indexes the just-appended event at `seq` if it is about another node.
 pub(crate) fn note(txn: &WriteTransaction, seq: u64, event: &Event) -> Result<(), StoreError> {
     if is_of_others(event.event_type, &event.source, event.subject.as_deref()) {
         let mut others = txn.open_table(EVENTS_OF_OTHERS.definition())?;
@@ -35,8 +35,8 @@ pub(crate) fn note(txn: &WriteTransaction, seq: u64, event: &Event) -> Result<()
     Ok(())
 }
 
-/// Takes events out until there are `max`: the oldest of others while these have more than their share,
-/// else the oldest of all. The newest always stays, for the next number follows from it.
+/// Evicts events until `max` remain: the oldest about other nodes while those exceed their share, else the
+/// oldest of all. The newest always stays, because the next sequence number is derived from it.
 pub(crate) fn trim(txn: &WriteTransaction, max: u64) -> Result<(), StoreError> {
     let mut events = txn.open_table(EVENTS.definition())?;
     let mut others = txn.open_table(EVENTS_OF_OTHERS.definition())?;
@@ -54,7 +54,7 @@ pub(crate) fn trim(txn: &WriteTransaction, max: u64) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// As much of a stored event as tells whether it is of others.
+/// The fields of a stored event that tell whether it is about another node.
 #[derive(Deserialize)]
 struct Head<'a> {
     event_type: EventType,
@@ -64,14 +64,14 @@ struct Head<'a> {
     source: Cow<'a, str>,
 }
 
-/// Notes all events of others, in a store of an earlier program.
+/// Indexes all events about other nodes, in a store written by an earlier version.
 pub(crate) fn note_all(txn: &WriteTransaction) -> Result<(), StoreError> {
     let events = txn.open_table(EVENTS.definition())?;
     let mut others = txn.open_table(EVENTS_OF_OTHERS.definition())?;
     for row in events.iter()? {
         let (seq, bytes) = row?;
         let head: Result<Head<'_>, _> = EVENTS.read_json(seq.value(), bytes.value());
-        // One that cannot be read counts as this node's own.
+        // An unreadable event counts as this node's own.
         let told = head
             .is_ok_and(|head| is_of_others(head.event_type, &head.source, head.subject.as_deref()));
         if told {

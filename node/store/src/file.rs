@@ -1,7 +1,7 @@
 //! The file of a store, and the lock that keeps it to one process.
 //!
-//! `pagi.lock` is held for as long as the store is open. A new `pagi.redb` is made complete under
-//! another name and then renamed, so that a crash at any moment leaves no store or a whole one.
+//! `pagi.lock` is held for as long as the store is open. A new `pagi.redb` is built under another name and then
+//! renamed, so that a crash at any moment leaves either no store or a complete one.
 
 use std::{
     fs::{self, DirBuilder, File, OpenOptions, TryLockError},
@@ -20,7 +20,7 @@ pub(crate) const DATABASE: &str = "pagi.redb";
 const UNFINISHED: &str = "pagi.redb.new";
 const LOCK: &str = "pagi.lock";
 
-/// How often, and after what pause, a lock is asked for again.
+/// How many times taking the lock is retried.
 const LOCK_TRIES: u32 = 10;
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -36,10 +36,10 @@ pub(crate) struct Opened {
     pub(crate) lock: File,
 }
 
-/// Opens the store of `dir`, made if it is not there.
+/// Opens the store in `dir`, creating it if needed.
 ///
-/// A process that was just started from this one holds copies of all locks until its program runs, so a
-/// store that was closed a moment ago may look as if it were in use.
+/// A newly forked child process holds copies of all locks until it calls `exec`, so a store that was just
+/// closed may briefly appear to be in use.
 pub(crate) fn open(dir: &Path) -> Result<Opened, StoreError> {
     for _ in 0..LOCK_TRIES {
         match open_once(dir) {
@@ -98,11 +98,11 @@ fn create(dir: &Path, path: &Path) -> Result<(), StoreError> {
     db.close()?;
     file.sync_all().map_err(failed)?;
     fs::rename(&unfinished, path).map_err(failed)?;
-    // The names must be on disk too, or a power loss takes the file with all that was acknowledged.
+    // Sync the directory entries too, or a power loss could lose the file and every acknowledged write.
     sync_dir(dir).map_err(|error| StoreError::io(dir, error))?;
     match dir.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => match sync_dir(parent) {
-            // A directory that may not be listed was there before us, or we could not have made one.
+            // An unreadable parent needs no sync: it existed before, as we would have created it readable.
             Err(error) if error.kind() != io::ErrorKind::PermissionDenied => {
                 Err(StoreError::io(parent, error))
             }
@@ -169,7 +169,7 @@ fn create_dir(dir: &Path) -> io::Result<()> {
     builder.create(dir)
 }
 
-/// Takes others' rights to a file away.
+/// Removes group and other permissions from a file.
 fn restrict(path: &Path) -> io::Result<()> {
     #[cfg(not(unix))]
     let _ = path;

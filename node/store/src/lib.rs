@@ -1,4 +1,4 @@
-//! What a node remembers: one redb file behind narrow typed stores, and the event log.
+//! A node's persistent state: one redb file behind narrow typed stores, and the event log.
 //!
 //! Acknowledged means durable. Every write goes through [`Store::write`] (the single methods are
 //! sugar over it) to one writer thread, which gathers what is queued into one transaction, commits
@@ -6,17 +6,17 @@
 //! of its neighbours with it. Reads are synchronous snapshots: they never wait for the writer.
 //!
 //! - [`model`]: the records;
-//! - [`messages`]: private messages, received and under way, and the memory that refuses replays;
+//! - [`messages`]: private messages, received and pending, and the replay cache;
 //! - [`tasks`]: work asked of the swarm, and work done for it;
 //! - [`batch`]: several writes as one atomic transaction;
 //! - [`store`]: the handle, opening and closing, and the write methods; `read` has the reads;
-//! - `swarms`: what is kept for each swarm, and the change from one to another;
+//! - `swarms`: per-swarm state, and switching between swarms;
 //! - [`synced`]: the log of signed messages that other nodes catch up from;
 //! - [`tail`]: the event log as an endless, gapless stream;
 //! - `file`, `tables`, `record`: the file and its lock, the tables and their schema version, and
 //!   the versioned form of a record;
-//! - `writer`, `apply`, `events`: the writer thread, what it does to the tables, and which events go
-//!   when their log is full;
+//! - `writer`, `apply`, `events`: the writer thread, its changes to the tables, and eviction from a full event
+//!   log;
 //! - `outsiders`: how much of the logs strangers may fill.
 
 mod apply;

@@ -1,10 +1,10 @@
-//! Private messages: what twins received, what is still on its way from them and what became of what
-//! was, and the memory that keeps a message from being accepted twice.
+//! Private messages: the twins' inboxes, their pending and settled outgoing messages, and the replay cache that
+//! keeps a message from being accepted twice.
 //!
-//! A message is known by its recipient, its sender and its id. It is remembered until it would be
-//! refused for its age anyway; what is forgotten, for that reason or for want of room, raises a floor
-//! below which nothing is accepted any more. So no message comes in twice, not after a restart, not
-//! with the clock set back, not in a flood.
+//! A message is identified by its recipient, sender and id. It stays in the replay cache until it would be
+//! refused as expired anyway. Evicting an entry, on expiry or for lack of space, raises a floor: messages that
+//! expire at or before the floor are refused. So no message is accepted twice, even after a restart, with the
+//! clock set back, or in a flood.
 
 use pagi_messages::cid_of;
 use redb::{ReadableTable, ReadableTableMetadata, WriteTransaction};
@@ -21,17 +21,17 @@ use crate::{
     },
 };
 
-/// What marks a stranger's message as read.
+/// The value that marks a stranger's message as read.
 const READ: &[u8] = &[1];
-/// Most remembered messages forgotten for their age by one write, so that none takes long.
+/// Maximum number of expired replay cache entries that one write evicts, so that no write takes long.
 const FORGOTTEN_AT_ONCE: usize = 256;
-/// Messages of each twin of which it is kept what became of them.
+/// Maximum number of settled messages kept per twin.
 const MAX_SETTLED: u64 = 1_000;
 
 /// A message a twin received.
 #[derive(Clone, Debug, PartialEq)]
 pub struct InboxMessage {
-    /// Its place in the twin's inbox: from 1, rising, never given twice. The store gives it.
+    /// Its sequence number in the twin's inbox, assigned by the store: from 1, increasing, never reused.
     pub seq: u64,
     /// Its id, unique among its sender's messages to the twin.
     pub id: String,
@@ -43,9 +43,9 @@ pub struct InboxMessage {
     pub thid: String,
     /// The message type URI.
     pub msg_type: String,
-    /// What it says, an object.
+    /// The content, a JSON object.
     pub body: Value,
-    /// What is attached, as the message has it.
+    /// The attachments, as they appear in the message.
     pub attachments: Vec<Value>,
     /// When it arrived, RFC 3339.
     pub received_at: String,
@@ -54,7 +54,7 @@ pub struct InboxMessage {
 }
 
 impl InboxMessage {
-    /// What the message is known by.
+    /// The message's key in the replay cache.
     fn identity(&self) -> String {
         identity(&self.twin_id, self.from.as_deref(), &self.id)
     }
@@ -64,7 +64,7 @@ fn identity(twin_id: &str, from: Option<&str>, id: &str) -> String {
     format!("{twin_id}/{}/{id}", from.unwrap_or("-"))
 }
 
-/// A message under way.
+/// An outgoing message that awaits delivery.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutboxMessage {
     /// Its id.
@@ -81,18 +81,18 @@ pub struct OutboxMessage {
     pub packed: String,
     /// When it was written, RFC 3339.
     pub created_at: String,
-    /// When it is given up, milliseconds since the Unix epoch.
+    /// When it expires, in milliseconds since the Unix epoch.
     pub expires_at_ms: u64,
-    /// How often it was tried.
+    /// The number of delivery attempts so far.
     pub attempts: u32,
-    /// Not to be tried before, milliseconds since the Unix epoch.
+    /// The earliest time of the next attempt, in milliseconds since the Unix epoch.
     pub next_attempt_ms: u64,
-    /// Why the last try failed.
+    /// Why the last attempt failed.
     pub last_error: Option<String>,
     /// The mailbox that holds a copy for the recipient.
     #[serde(default)]
     pub held_by: Option<String>,
-    /// Whether the twin says it of itself, as an answer is: what becomes of it is not kept.
+    /// Whether the twin sent it automatically, as with a reply. The outcome of such a message is not recorded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub automatic: bool,
 }
@@ -107,19 +107,19 @@ fn outbox_key(twin_id: &str, id: &str) -> String {
     format!("{twin_id}/{id}")
 }
 
-/// What can become of a message.
+/// The outcome of an outgoing message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MessageFate {
     /// The recipient has it.
     Delivered,
-    /// The recipient does not take it.
+    /// The recipient refused it.
     Refused,
-    /// It was given up.
+    /// It expired undelivered.
     Expired,
 }
 
-/// A message that is under way no longer.
+/// An outgoing message that is no longer pending.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettledMessage {
     /// Its id.
@@ -128,17 +128,17 @@ pub struct SettledMessage {
     pub to: String,
     /// The message type URI.
     pub msg_type: String,
-    /// The CID of what was packed: the recipient's receipt names it.
+    /// The CID of the packed message, which the recipient's receipt refers to.
     pub packed: String,
     /// When it was written, RFC 3339.
     pub created_at: String,
-    /// What became of it.
+    /// The outcome.
     pub fate: MessageFate,
-    /// Why, where it was not delivered.
+    /// The reason, if it was not delivered.
     pub reason: Option<String>,
 }
 
-/// A received message without what its key says.
+/// A received message without the fields in its key.
 #[derive(Debug, Serialize, Deserialize)]
 struct StoredMessage {
     id: String,
@@ -182,10 +182,10 @@ fn decode(twin_id: &str, seq: u64, bytes: &[u8]) -> Result<InboxMessage, StoreEr
     })
 }
 
-/// Remembers a message, unless it was taken in before or that cannot be told any more. `until_s` is
-/// when its age rules it out, `now_s` is now, both in seconds since 1970. Once half of what may be
-/// remembered is taken, no more is taken in of strangers: they could have everything forgotten, and so
-/// everybody refused.
+/// Adds a message to the replay cache; fails if it is a duplicate or too old to tell. `until_s` is when it
+/// expires and `now_s` is the current time, both in seconds since 1970. Once the cache is half full, strangers'
+/// messages are refused: they could otherwise evict every entry, raising the floor until all senders are
+/// refused.
 pub(crate) fn note(
     txn: &WriteTransaction,
     message: &InboxMessage,
@@ -228,7 +228,7 @@ pub(crate) fn note(
     set_floor(txn, floor)
 }
 
-/// Makes room for one more message in a twin's inbox: the oldest that was read has to go.
+/// Makes room for one more message in a twin's inbox by evicting the oldest read message.
 pub(crate) fn make_room(
     txn: &WriteTransaction,
     twin_id: &str,
@@ -238,7 +238,7 @@ pub(crate) fn make_room(
     let all = (twin_id, 0)..=(twin_id, u64::MAX);
     let mut inbox = txn.open_table(INBOX.definition())?;
     let mut strangers = txn.open_table(INBOX_STRANGERS.definition())?;
-    // The newest stays whatever it is: the next number follows from it.
+    // The newest message always stays: the next sequence number is derived from it.
     let newest = last_of_twin(&inbox, twin_id)?.unwrap_or(0);
     let full = |limit| StoreError::Full {
         table: INBOX.name,
@@ -285,7 +285,7 @@ fn count<T>(rows: impl Iterator<Item = Result<T, redb::StorageError>>) -> Result
     Ok(count)
 }
 
-/// Takes a message in for which there is room.
+/// Stores a message in an inbox that has room for it.
 pub(crate) fn receive(
     txn: &WriteTransaction,
     message: &InboxMessage,
@@ -310,7 +310,7 @@ pub(crate) fn receive(
     })
 }
 
-/// Marks messages as read. Those that are not there are passed over; gives how many there were.
+/// Marks messages as read, skipping missing ones. Returns how many were found.
 pub(crate) fn mark_read(
     txn: &WriteTransaction,
     twin_id: &str,
@@ -339,7 +339,7 @@ pub(crate) fn mark_read(
     Ok(marked)
 }
 
-/// Puts a message into the outbox, where it has room for it or holds it already.
+/// Puts a message into the outbox, if there is room or the outbox already holds it.
 pub(crate) fn put_outgoing(
     txn: &WriteTransaction,
     key: &str,
@@ -358,7 +358,7 @@ pub(crate) fn put_outgoing(
     Ok(())
 }
 
-/// Puts what a try changed of a message into the outbox, unless it was settled or tried meanwhile.
+/// Updates an outbox message after a delivery attempt, unless it was settled or retried meanwhile.
 pub(crate) fn put_tried(
     txn: &WriteTransaction,
     key: &str,
@@ -376,8 +376,8 @@ pub(crate) fn put_tried(
     Ok(())
 }
 
-/// Takes a message out of the outbox and notes what became of it. One that is not there is settled
-/// already: then only that it expired can have been wrong.
+/// Removes a message from the outbox and records its outcome. A message not in the outbox is already settled:
+/// then the only possible change is from expired to delivered.
 pub(crate) fn settle(
     txn: &WriteTransaction,
     twin_id: &str,
@@ -399,7 +399,7 @@ pub(crate) fn settle(
                 .unwrap_or(0)
                 .checked_add(1)
                 .ok_or_else(|| OUTBOX_SETTLED.corrupt(twin_id, "no numbers are left"))?;
-            // Without gaps: one goes for each that comes.
+            // Sequence numbers have no gaps, so each insert evicts one old record.
             settled.remove((twin_id, seq.saturating_sub(MAX_SETTLED)))?;
             let message = SettledMessage {
                 id: message.id,
@@ -428,7 +428,7 @@ pub(crate) fn settle(
     Ok(())
 }
 
-/// The settled messages of a twin with their places.
+/// The settled messages of a twin with their sequence numbers.
 fn settled_of(
     table: &impl ReadableTable<(&'static str, u64), &'static [u8]>,
     twin_id: &str,
@@ -443,7 +443,7 @@ fn settled_of(
     .collect()
 }
 
-/// Forgets the messages nearest their end beyond what may be remembered.
+/// Trims the replay cache to `max` entries, evicting those that expire soonest.
 pub(crate) fn trim_seen(txn: &WriteTransaction, max: u64) -> Result<(), StoreError> {
     let mut floor = floor(txn)?;
     {
@@ -464,7 +464,7 @@ pub(crate) fn trim_seen(txn: &WriteTransaction, max: u64) -> Result<(), StoreErr
     set_floor(txn, floor)
 }
 
-/// The end up to which messages may have been forgotten.
+/// The expiry time up to which messages may have been evicted from the replay cache.
 fn floor(txn: &WriteTransaction) -> Result<u64, StoreError> {
     let node = txn.open_table(NODE.definition())?;
     let floor = match node.get(INBOX_FLOOR)? {
@@ -483,7 +483,7 @@ fn set_floor(txn: &WriteTransaction, wanted: u64) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Reads; see those of the other records for their errors.
+/// Message reads. They return the same errors as the store's other reads.
 impl Store {
     /// The newest `limit` messages a twin received, oldest first; only those not marked as read with
     /// `unread`.
@@ -513,8 +513,8 @@ impl Store {
         Ok(found)
     }
 
-    /// Whether a twin is known to have received the message `id` of `from`, or of somebody anonymous. It
-    /// is remembered at least until its age rules it out, unless that was for want of room.
+    /// Whether a twin is known to have received the message `id` from `from` (`None`: anonymous). A message is
+    /// remembered at least until it expires, unless the replay cache overflows.
     ///
     /// # Errors
     /// Those of every read.
@@ -528,7 +528,7 @@ impl Store {
         Ok(seen.get(identity(twin_id, from, id).as_str())?.is_some())
     }
 
-    /// Every message that is still under way, the one to be tried first at the front.
+    /// All pending outgoing messages, ordered by the time of their next attempt.
     ///
     /// # Errors
     /// Those of every read.
@@ -545,8 +545,7 @@ impl Store {
         Ok(messages)
     }
 
-    /// What became of the messages of a twin that are under way no longer, in the order in which they
-    /// were settled; of the newest 1,000.
+    /// The outcomes of a twin's newest 1,000 settled messages, in the order in which they were settled.
     ///
     /// # Errors
     /// Those of every read.
@@ -556,7 +555,7 @@ impl Store {
         Ok(settled.map(|(_, message)| message).collect())
     }
 
-    /// How many messages are under way.
+    /// The number of pending outgoing messages.
     ///
     /// # Errors
     /// Those of every read.

@@ -16,15 +16,15 @@ pub struct StoreLimits {
     pub max_audit: u64,
     /// Memory entries kept for each twin.
     pub max_memories_per_twin: u64,
-    /// Received messages kept for each twin. The oldest that was read goes first; one that was not
-    /// read never does, and where there are only such, no more are taken.
+    /// Received messages kept for each twin. The oldest read message is evicted first. Unread messages are
+    /// never evicted; if all are unread, new ones are refused.
     pub max_messages_per_twin: u64,
-    /// How many of them may be of strangers, in the same way.
+    /// Messages from strangers kept for each twin, evicted by the same rule.
     pub max_messages_of_strangers: u64,
-    /// Received messages remembered so that they are not accepted again. Beyond it the nearest to
-    /// their end are forgotten, and refused from then on. Beyond half of it strangers have to wait.
+    /// Entries kept in the replay cache. Beyond this limit the messages that expire soonest are evicted, and
+    /// refused from then on. Beyond half of it, strangers' messages are refused until there is room.
     pub max_messages_remembered: u64,
-    /// Messages that may be under way at a time; further ones are refused.
+    /// Outgoing messages that may be pending at once; further ones are refused.
     pub max_outbox: u64,
 }
 
@@ -57,7 +57,7 @@ pub struct TwinRecord {
     pub updated_at: String,
 }
 
-/// Who said what a memory entry holds.
+/// The speaker of a memory entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -87,7 +87,7 @@ impl fmt::Display for Role {
     }
 }
 
-/// A name that is no [`Role`].
+/// A name that is not a [`Role`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown role `{0}`: use user, assistant or system")]
 pub struct UnknownRole(String);
@@ -114,7 +114,7 @@ pub enum MemoryKind {
     Added,
     /// The user gave it as a goal.
     Goal,
-    /// The twin answered it to a goal.
+    /// The twin's answer to a goal.
     Answer,
     /// An answer that only repeats notes or refuses, so a search need not find it.
     Echo,
@@ -123,7 +123,7 @@ pub enum MemoryKind {
 /// One entry of a twin's memory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemoryEntry {
-    /// Its place in the twin's memory: from 1, without gaps, never given twice.
+    /// Its sequence number in the twin's memory: from 1, without gaps, never reused.
     pub seq: u64,
     /// A UUID.
     pub id: String,
@@ -154,7 +154,7 @@ pub struct EmotionRecord {
     pub activation_level: f64,
     /// How pleasant, -1 to 1. Must be finite.
     pub valence: f64,
-    /// When it last moved, milliseconds since the Unix epoch.
+    /// When it last changed, in milliseconds since the Unix epoch.
     pub updated_at_ms: u64,
 }
 
@@ -172,7 +172,7 @@ pub struct ToolRecord {
 /// An event and its place in the log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LoggedEvent {
-    /// From 1, strictly rising, never given twice.
+    /// From 1, strictly increasing, never reused.
     pub seq: u64,
     /// The event.
     pub event: Event,
@@ -213,8 +213,7 @@ impl EventFilter {
 /// One entry of the audit log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AuditRecord {
-    /// From 1, strictly rising, never given twice. The store gives it; what a writer puts here is
-    /// not looked at.
+    /// From 1, strictly increasing, never reused. Assigned by the store; a value set by the caller is ignored.
     #[serde(default)]
     pub seq: u64,
     /// When, RFC 3339.
@@ -223,7 +222,7 @@ pub struct AuditRecord {
     pub actor: String,
     /// What it did, for instance `tool_call`.
     pub action: String,
-    /// What it did it to.
+    /// The object of the action.
     #[serde(default)]
     pub subject: Option<String>,
     /// How it was judged, for instance `allowed` or `refused`.

@@ -1,20 +1,20 @@
-//! How much of the event and audit logs outsiders may cause. Both logs hold a fixed number of entries, so
-//! whoever could make a node write without end would push everything else out of them.
+//! Rate limit on the event and audit log entries that outsiders cause. Both logs hold a fixed number of
+//! entries, so unlimited writes would push everything else out of them.
 
 use std::time::{Duration, Instant};
 
 use crate::batch::Batch;
 
-/// Batches whose entries are written at once.
+/// Burst size: how many batches in a row may write their log entries.
 const BURST: u32 = 20;
-/// How often one more is, after that: in a year these fill most of a log, and never all of it.
+/// Refill interval: one more batch is allowed per interval. A year at this rate fills most of a log, never all.
 const INTERVAL: Duration = Duration::from_secs(180);
 
 /// See the module documentation.
 #[derive(Debug)]
 pub(crate) struct Outsiders {
     left: u32,
-    /// Up to when `left` was refilled.
+    /// The time up to which `left` was refilled.
     filled: Instant,
     /// Batches whose entries were left out since the last one that was written.
     omitted: u64,
@@ -29,8 +29,8 @@ impl Outsiders {
         }
     }
 
-    /// The batch as it may be written: whole, with a note of how many were cut before it, or without its
-    /// entries for the logs.
+    /// Applies the rate limit. Returns the whole batch, noting how many before it lost their log entries, or
+    /// the batch without its log entries.
     pub(crate) fn admit(&mut self, batch: Batch, now: Instant) -> Batch {
         while self.left < BURST && now.duration_since(self.filled) >= INTERVAL {
             self.left += 1;

@@ -1,5 +1,5 @@
-//! The reads of a [`Store`]. Each is a snapshot of its own and waits for no one, but touches the
-//! disk where a page is not in memory.
+//! The reads of a [`Store`]. Each takes its own snapshot and never waits for the writer, but reads the disk if
+//! a page is not cached.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -24,8 +24,8 @@ use crate::{
     },
 };
 
-/// Every read gives [`StoreError::Closed`] after [`Store::close`], [`StoreError::Corrupt`] where a
-/// record it needs cannot be read, and [`StoreError::Database`] where the file cannot.
+/// Every read returns [`StoreError::Closed`] after [`Store::close`], [`StoreError::Corrupt`] if a record it
+/// needs is unreadable, and [`StoreError::Database`] if the file is unreadable.
 impl Store {
     /// A twin.
     ///
@@ -100,7 +100,7 @@ impl Store {
         entry.filter(is_kept).transpose()
     }
 
-    /// How many memories of a twin are kept, with the places of forgotten ones.
+    /// How many memory entries of a twin are stored, including blanked (forgotten) ones.
     ///
     /// # Errors
     /// Those of every read.
@@ -140,7 +140,7 @@ impl Store {
         self.list(TOOLS)
     }
 
-    /// Whether a twin may call a tool; `None` where nothing was said.
+    /// Whether a twin may call a tool; `None` if neither was set.
     ///
     /// # Errors
     /// Those of every read.
@@ -154,7 +154,7 @@ impl Store {
             .map(Some)
     }
 
-    /// Everything said of what a twin may call, by tool.
+    /// A twin's grants and denials, by tool.
     ///
     /// # Errors
     /// Those of every read.
@@ -173,9 +173,8 @@ impl Store {
         Ok(grants)
     }
 
-    /// The first `limit` events after `seq` that pass `filter`. Where the events after `seq` are no
-    /// longer kept, it begins at [`Store::first_event_seq`]. A filter that little passes reads much
-    /// of the log.
+    /// The first `limit` events after `seq` that pass `filter`. If the events after `seq` are no longer kept,
+    /// it begins at [`Store::first_event_seq`]. A filter that matches few events scans much of the log.
     ///
     /// # Errors
     /// Those of every read.
@@ -270,8 +269,8 @@ impl Store {
         self.artifacts_of(|_| true)
     }
 
-    /// The artifacts this node holds whose status is `wanted`, oldest first, with their bytes. Those of
-    /// the others are not read.
+    /// The artifacts this node holds whose status is `wanted`, oldest first, with their bytes. The bytes of
+    /// other artifacts are not read.
     ///
     /// # Errors
     /// Those of every read.
@@ -333,7 +332,7 @@ impl Store {
         Ok(self.get(NODE, HEADS)?.unwrap_or_default())
     }
 
-    /// The swarm whose playbook, election and remembered peers are in use, where that was ever said.
+    /// The swarm whose playbook, election and remembered peers are in use, if one was ever set.
     ///
     /// # Errors
     /// Those of every read.
@@ -377,7 +376,7 @@ impl Store {
     }
 }
 
-/// As much of an event as a filter looks at.
+/// The fields of an event that a filter needs.
 #[derive(Deserialize)]
 struct EventHead<'a> {
     event_type: EventType,
@@ -387,7 +386,7 @@ struct EventHead<'a> {
     source: Cow<'a, str>,
 }
 
-/// Every artifact's CID and what is known of it, oldest first.
+/// Every artifact's CID and metadata, oldest first.
 fn known_artifacts(txn: &ReadTransaction) -> Result<Vec<(String, StoredArtifact)>, StoreError> {
     let mut known = txn
         .open_table(ARTIFACTS.definition())?
@@ -402,7 +401,7 @@ fn known_artifacts(txn: &ReadTransaction) -> Result<Vec<(String, StoredArtifact)
     Ok(known)
 }
 
-/// Artifacts, of which the rest is known, with their bytes.
+/// Loads the bytes of artifacts whose metadata is already read.
 fn with_bytes(
     txn: &ReadTransaction,
     known: Vec<(String, StoredArtifact)>,
@@ -425,8 +424,8 @@ fn with_bytes(
     whole.collect()
 }
 
-/// What RFC 3339 times are sorted by. As texts they do not sort: `20Z` is before `20.5Z`. What is no time
-/// comes first, by its text.
+/// The sort key of an RFC 3339 time. The strings do not sort correctly: `20Z` is earlier than `20.5Z`. Invalid
+/// times come first, ordered by their text.
 fn place_in_time(text: &str) -> (Option<OffsetDateTime>, String) {
     (OffsetDateTime::parse(text, &Rfc3339).ok(), text.to_owned())
 }

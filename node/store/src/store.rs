@@ -27,15 +27,15 @@ use crate::{
     writer::{Command, Job, Shared, Writer},
 };
 
-/// Batches that may wait for the writer. Whoever comes later waits to be queued.
+/// Maximum number of batches queued for the writer. Further callers wait for a slot.
 const QUEUE: usize = 1024;
-/// Events a slow subscriber may fall behind before it has to read the log again.
+/// How many events a slow subscriber may fall behind before it has to read the log again.
 const LIVE: usize = 1024;
 
 /// An open store. Clones are handles of the same store.
 ///
-/// A write method returns once its commit is on disk. One that is dropped while it waits may or may
-/// not have written. Writes are done in the order they were queued.
+/// A write method returns once its commit is on disk. If its future is dropped early, the write may or may not
+/// happen. Writes are done in the order they were queued.
 #[derive(Clone, Debug)]
 pub struct Store {
     inner: Arc<Inner>,
@@ -44,7 +44,7 @@ pub struct Store {
 #[derive(Debug)]
 struct Inner {
     shared: Arc<Shared>,
-    /// Until the last handle is dropped.
+    /// `Some` until the last handle is dropped.
     queue: Option<mpsc::Sender<Command>>,
     /// Weak, so that subscribers see the end when the writer ends.
     live: broadcast::WeakSender<LoggedEvent>,
@@ -81,7 +81,7 @@ impl Store {
         dir.join(file::DATABASE).exists()
     }
 
-    /// [`Store::open`] with limits of one's own.
+    /// [`Store::open`] with custom limits.
     ///
     /// # Errors
     /// Those of [`Store::open`].
@@ -91,7 +91,7 @@ impl Store {
             .map_err(|error| StoreError::io(dir, error))
     }
 
-    /// Starts the writer of `db`, whose tables are there.
+    /// Starts the writer thread for `db`, whose tables must exist.
     pub(crate) fn start(
         db: Database,
         lock: Option<File>,
@@ -123,9 +123,9 @@ impl Store {
         })
     }
 
-    /// Writes what is queued, closes the file and frees the directory; returns when that is done,
-    /// also where another handle asked for it. Every later call gives [`StoreError::Closed`], and
-    /// subscribers see the end.
+    /// Writes what is queued, closes the file and unlocks the directory. Returns when that is done, even if
+    /// another handle started the close. Every later call returns [`StoreError::Closed`], and subscribers'
+    /// streams end.
     pub async fn close(&self) {
         if let Some(queue) = &self.inner.queue {
             // An error says that the store is closed or closing.
@@ -134,8 +134,8 @@ impl Store {
         self.closed().await;
     }
 
-    /// Waits until the store is closed; gives the error that closed it, where nobody asked for that. A
-    /// disk that fails or is full does: what was acknowledged is there when the store is opened again.
+    /// Waits until the store is closed. Returns the error if a failure closed it, such as a failing or full
+    /// disk. Acknowledged writes are still there when the store is reopened.
     pub async fn closed(&self) -> Option<StoreError> {
         let shared = &self.inner.shared;
         // The sender is in `shared`, which we hold: this cannot fail.
@@ -175,11 +175,11 @@ impl Store {
         self.commit(batch.prepare()?).await
     }
 
-    /// Logs something that changed nothing, without waiting for the disk. It is written within a tenth of a second and
-    /// before any later write; a crash before that loses it.
+    /// Logs an action that changed nothing, without waiting for the disk. The records are written within a
+    /// tenth of a second and before any later write; a crash before that loses them.
     ///
     /// # Errors
-    /// Those that [`Store::write`] has for a record.
+    /// The errors that [`Store::write`] returns for an invalid or oversized record.
     pub async fn log_soon(&self, event: Event, audit: AuditRecord) -> Result<(), StoreError> {
         const DELAY: std::time::Duration = std::time::Duration::from_millis(100);
         let batch = Batch::new().event(event).audit(audit).prepare()?;
@@ -268,7 +268,7 @@ impl Store {
         self.write(Batch::new().tool(record)).await.map(drop)
     }
 
-    /// Removes a tool and says whether it was there. What was granted of its name stays granted.
+    /// Removes a tool and returns whether it existed. Grants for its name are kept.
     ///
     /// # Errors
     /// Those of [`Store::write`].
@@ -277,7 +277,7 @@ impl Store {
         Ok(!outcome.removed_tools.is_empty())
     }
 
-    /// Says whether a twin may call a tool.
+    /// Sets whether a twin may call a tool.
     ///
     /// # Errors
     /// Those of [`Store::write`].
@@ -308,8 +308,7 @@ impl Store {
         Ok(self.write(Batch::new().events(events)).await?.events)
     }
 
-    /// Appends to the audit log and gives the record's sequence number. The record's own `seq` is
-    /// not looked at.
+    /// Appends to the audit log and returns the record's sequence number. The record's own `seq` is ignored.
     ///
     /// # Errors
     /// Those of [`Store::write`].
@@ -370,9 +369,9 @@ impl Store {
         self.write(Batch::new().heads(cids)).await.map(drop)
     }
 
-    /// Adopts playbook revisions in one transaction: their blocks (CID, bytes), the new heads, the
-    /// artifacts whose status changes by it (CID, status, reason) and the events that tell of it.
-    /// Artifacts this node does not hold are passed over and named in the outcome.
+    /// Adopts playbook revisions in one transaction: their blocks (CID, bytes), the new heads, the resulting
+    /// artifact status changes (CID, status, reason) and the events that report them. Artifacts this node does
+    /// not hold are skipped and listed in the outcome.
     ///
     /// # Errors
     /// Those of [`Store::write`].
@@ -415,7 +414,7 @@ impl Store {
     }
 }
 
-/// The one thing a single write was given.
+/// The only result of a single-operation write.
 fn one<T>(mut given: Vec<T>) -> Result<T, StoreError> {
     given.pop().ok_or(StoreError::Interrupted)
 }

@@ -1,10 +1,9 @@
-//! What a node keeps for each swarm it belongs or belonged to: the journal of who was let in and who
-//! was put out, and, for the swarms it is away from, the playbook, the election, the tasks and the orders
-//! as they were left.
+//! Per-swarm state, for each swarm a node belongs or belonged to: the journal of admissions and removals and,
+//! for inactive swarms, the playbook, election, tasks and orders as they were left.
 //!
-//! A data directory has room for one playbook at a time. When a node starts in another swarm, what
-//! belongs to the old one is laid aside in the same transaction that brings out what belongs to the
-//! new one, so that a crash leaves one or the other and never a mixture.
+//! A data directory has one active playbook at a time. When a node starts in another swarm, one transaction
+//! shelves the old swarm's state and restores the new one's, so that a crash leaves one or the other and never
+//! a mixture.
 
 use redb::{ReadableTable, WriteTransaction};
 use serde_json::Value;
@@ -26,7 +25,7 @@ const ELECTION: &str = "election";
 const MEMBERS: &str = "hive_members";
 const AUTHORS: &str = "hive_authors";
 const REFUSALS: &str = "hive_refusals";
-/// The document that holds the orders to stop.
+/// The document that holds the stop orders.
 const ORDERS: &str = "orders";
 
 /// Tables whose rows all belong to the swarm.
@@ -64,8 +63,8 @@ pub(crate) fn append(txn: &WriteTransaction, swarm: &str, bytes: &[u8]) -> Resul
     Ok(())
 }
 
-/// Lays the rows of the swarm in use aside and brings out those of `to`. Rows of a store that does
-/// not say whose they are belong to `unnamed`.
+/// Shelves the rows of the active swarm and restores those of `to`. If the store has no swarm recorded, its
+/// rows belong to `unnamed`.
 pub(crate) fn switch(txn: &WriteTransaction, unnamed: &str, to: &str) -> Result<(), StoreError> {
     let from = {
         let node = txn.open_table(NODE.definition())?;
@@ -157,8 +156,8 @@ impl Store {
             .collect()
     }
 
-    /// Makes `swarm` the one whose playbook, election, tasks, orders and remembered peers are in use,
-    /// laying those of the one before aside. A store that never was told a swarm is taken to be `unnamed`'s.
+    /// Makes `swarm` the one whose playbook, election, tasks, orders and remembered peers are in use, and
+    /// shelves those of the previous swarm. A store with no swarm recorded is taken to belong to `unnamed`.
     ///
     /// # Errors
     /// Those of [`Store::write`].

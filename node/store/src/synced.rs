@@ -9,18 +9,18 @@ use crate::{
     tables::{SYNC_FLOORS, SYNC_LOG},
 };
 
-/// A message's place in the log.
+/// A message's key in the log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogKey {
     /// The author's DID.
     pub author: String,
     /// When the author says it was sent, milliseconds since 1970.
     pub at: u64,
-    /// What it is known by.
+    /// The message's id.
     pub id: [u8; 16],
 }
 
-/// What to do with the log.
+/// A write operation on the log.
 #[derive(Clone, Debug)]
 pub(crate) enum LogOp {
     Put { key: LogKey, bytes: Vec<u8> },
@@ -72,13 +72,13 @@ impl LogOp {
     }
 }
 
-/// A place in the log as it is on the shelf of a swarm that is not in use; it sorts like the log.
+/// Encodes a log key as text for the shelf of inactive swarms. The text sorts like the log.
 fn shelved((author, at, id): (&str, u64, &[u8])) -> String {
     let id: String = id.iter().map(|byte| format!("{byte:02x}")).collect();
     format!("{author} {at:020} {id}")
 }
 
-/// The place that [`shelved`] was given.
+/// The inverse of [`shelved`].
 fn unshelved(text: &str) -> Option<(&str, u64, Vec<u8>)> {
     let mut parts = text.split(' ');
     let (author, at, hex) = (parts.next()?, parts.next()?, parts.next()?);
@@ -91,7 +91,7 @@ fn unshelved(text: &str) -> Option<(&str, u64, Vec<u8>)> {
 
 type Shelf<'txn> = Table<'txn, (&'static str, &'static str, &'static str), &'static [u8]>;
 
-/// Lays the log of a swarm aside: it is nothing to the members of another one.
+/// Shelves the log of a swarm: it is irrelevant to the members of another swarm.
 pub(crate) fn lay_aside(
     txn: &WriteTransaction,
     shelf: &mut Shelf<'_>,
@@ -105,7 +105,7 @@ pub(crate) fn lay_aside(
     Ok(())
 }
 
-/// Brings the log of a swarm out again.
+/// Restores the log of a swarm from the shelf.
 pub(crate) fn bring_out(
     txn: &WriteTransaction,
     shelf: &mut Shelf<'_>,
@@ -139,21 +139,21 @@ impl Batch {
         self.with_log(LogOp::Remove(key))
     }
 
-    /// Remembers up to which time an author's messages had to go.
+    /// Records the time up to which an author's messages were evicted.
     pub fn log_floor(self, author: impl Into<String>, at: u64) -> Self {
         let author = author.into();
         self.with_log(LogOp::Floor { author, at })
     }
 
-    /// Forgets that again.
+    /// Removes an author's eviction floor.
     pub fn forget_floor(self, author: impl Into<String>) -> Self {
         self.with_log(LogOp::NoFloor(author.into()))
     }
 }
 
-/// Reads; see those of the other records for their errors.
+/// Log reads. They return the same errors as the store's other reads.
 impl Store {
-    /// Where the messages of the log are, and how large each is, in order.
+    /// The key and size in bytes of every logged message, in key order.
     ///
     /// # Errors
     /// Those of every read.
@@ -188,7 +188,7 @@ impl Store {
             .transpose()
     }
 
-    /// Up to which time whose messages had to go.
+    /// For each author, the time up to which its messages were evicted.
     ///
     /// # Errors
     /// Those of every read.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{error::StoreError, events, record};
 
-/// The version of the tables below. A change that an earlier program would misread raises it.
+/// The schema version. Raise it for any change that an earlier version of the program would misread.
 pub const SCHEMA_VERSION: u64 = 1;
 
 /// A table of records. It knows its name, so that errors can say where a bad record is.
@@ -36,42 +36,42 @@ pub(crate) const TOOLS: ByName = Table::new("tools");
 /// By twin and tool.
 pub(crate) const GRANTS: Table<(&str, &str)> = Table::new("grants");
 pub(crate) const EVENTS: BySeq = Table::new("events");
-/// Which of the events tell of other nodes; nothing is said of them here.
+/// Index of the events about other nodes. The values are empty.
 pub(crate) const EVENTS_OF_OTHERS: BySeq = Table::new("events_of_others");
 pub(crate) const AUDIT: BySeq = Table::new("audit");
 /// Received messages, by twin and sequence number.
 pub(crate) const INBOX: Table<(&str, u64)> = Table::new("inbox");
-/// Those of them that strangers sent: empty until they are read.
+/// Index of the received messages that strangers sent. The value is empty until the message is read.
 pub(crate) const INBOX_STRANGERS: Table<(&str, u64)> = Table::new("inbox_strangers");
-/// Received messages that could come again, by what they are known by.
+/// The replay cache: received messages that could be replayed, by recipient, sender and id.
 pub(crate) const INBOX_SEEN: ByName = Table::new("inbox_seen");
-/// The same by when they can no longer come, in seconds since 1970.
+/// Index of the replay cache by expiry time, in seconds since 1970.
 pub(crate) const INBOX_ENDS: Table<(u64, &str)> = Table::new("inbox_ends");
-/// Messages under way, by twin and message.
+/// Pending outgoing messages, by twin and message id.
 pub(crate) const OUTBOX: ByName = Table::new("outbox");
-/// What became of messages that were under way, by twin and sequence number.
+/// The outcomes of outgoing messages, by twin and sequence number.
 pub(crate) const OUTBOX_SETTLED: Table<(&str, u64)> = Table::new("outbox_settled");
 /// Own tasks given to the swarm, by id.
 pub(crate) const ASKED_TASKS: ByName = Table::new("asked_tasks");
 /// Tasks of other nodes, by their full name.
 pub(crate) const WORKED_TASKS: ByName = Table::new("worked_tasks");
-/// What is known of an artifact, without its bytes.
+/// An artifact's metadata, without its bytes.
 pub(crate) const ARTIFACTS: ByName = Table::new("artifacts");
-/// The bytes of an artifact: apart, so that a change of status does not write them again.
+/// An artifact's bytes, stored separately so that a status change does not rewrite them.
 pub(crate) const ARTIFACT_BLOCKS: ByName = Table::new("artifact_blocks");
 pub(crate) const REVISIONS: ByName = Table::new("revisions");
 /// Signed messages that other nodes catch up from, by author, time and id.
 pub(crate) const SYNC_LOG: Table<(&str, u64, &[u8])> = Table::new("sync_log");
-/// Up to which time an author's messages had to go from there.
+/// For each author, the time up to which its messages were evicted from the sync log.
 pub(crate) const SYNC_FLOORS: ByName = Table::new("sync_floors");
-/// Who was let into a swarm and who was put out, by swarm and sequence number.
+/// Admissions to and removals from a swarm, by swarm and sequence number.
 pub(crate) const JOURNAL: Table<(&str, u64)> = Table::new("swarm_journal");
-/// What belongs to swarms this node is away from, by swarm, table and key.
+/// The shelved state of inactive swarms, by swarm, table and key.
 pub(crate) const SHELF: Table<(&str, &str, &str)> = Table::new("swarm_shelf");
 pub(crate) const SETTINGS: ByName = Table::new("settings");
 /// Documents by name.
 pub(crate) const DOCUMENTS: ByName = Table::new("documents");
-/// Single values of the node's own.
+/// Single values that belong to the node itself.
 pub(crate) const NODE: ByName = Table::new("node");
 /// Key in [`NODE`]: the CIDs of the playbook heads.
 pub(crate) const HEADS: &str = "heads";
@@ -79,7 +79,7 @@ pub(crate) const HEADS: &str = "heads";
 pub(crate) const PEERS: &str = "peers";
 /// Key in [`NODE`]: the swarm whose playbook and election are in use.
 pub(crate) const SWARM: &str = "swarm";
-/// Key in [`NODE`]: messages that end by then are refused, for they may have been forgotten.
+/// Key in [`NODE`]: messages that expire by this time are refused, as the replay cache may have evicted them.
 pub(crate) const INBOX_FLOOR: &str = "inbox_floor";
 
 impl<K> Table<K> {
@@ -149,7 +149,7 @@ impl<K> Table<K> {
 }
 
 impl<K: Key + 'static> Table<K> {
-    /// The table in the terms of the database.
+    /// The table's redb definition.
     pub(crate) fn definition(&self) -> TableDefinition<'static, K, &'static [u8]> {
         TableDefinition::new(self.name)
     }
@@ -171,7 +171,7 @@ pub(crate) fn create_all(db: &Database) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Makes the tables that a database of an earlier program does not have yet.
+/// Creates the tables missing from a database written by an earlier version.
 pub(crate) fn create_missing(db: &Database) -> Result<(), StoreError> {
     let known = db.begin_read()?.list_tables()?.count();
     if known > TABLES {
@@ -184,7 +184,7 @@ pub(crate) fn create_missing(db: &Database) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// How many tables there are beside that of the schema's version.
+/// The number of tables, not counting the schema version table.
 const TABLES: usize = 26;
 
 fn create_each(txn: &WriteTransaction) -> Result<(), StoreError> {

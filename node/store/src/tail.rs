@@ -1,4 +1,4 @@
-//! The event log as an endless stream: first what is in it, then what comes, without gaps.
+//! The event log as an endless stream: stored events first, then live ones, without gaps.
 
 use std::collections::VecDeque;
 
@@ -19,9 +19,9 @@ pub struct EventTail {
     store: Store,
     filter: EventFilter,
     live: Receiver<LoggedEvent>,
-    /// The last event that was given.
+    /// The sequence number of the last event returned.
     after: u64,
-    /// Events read from the log and not given yet.
+    /// Events read from the log and not returned yet.
     backlog: VecDeque<LoggedEvent>,
     /// Whether the log may hold more events that are not among the live ones.
     behind: bool,
@@ -32,7 +32,7 @@ impl Store {
     #[must_use]
     pub fn follow(&self, seq: u64, filter: EventFilter) -> EventTail {
         EventTail {
-            // Before the log is read, so that nothing falls between.
+            // Subscribe before reading the log, so that no event is missed.
             live: self.subscribe(),
             store: self.clone(),
             filter,
@@ -45,13 +45,13 @@ impl Store {
 
 impl EventTail {
     fn read_page(&mut self) -> Result<Vec<LoggedEvent>, StoreError> {
-        // A number from another store's log may lie ahead of ours; it must not hide what comes.
+        // A sequence number from another store's log may be ahead of ours; it must not hide new events.
         self.after = self.after.min(self.store.last_event_seq()?);
         self.store.events_after(self.after, PAGE, &self.filter)
     }
 
-    /// The next event, when there is one; `None` when the store was closed. A reader too slow for
-    /// the live events gets them from the log. Dropping the future loses nothing.
+    /// Waits for the next event; `None` once the store is closed. A reader too slow for the live events gets
+    /// them from the log. Dropping the future loses nothing.
     ///
     /// # Errors
     /// Those of [`Store::events_after`].
@@ -79,7 +79,7 @@ impl EventTail {
                         return Ok(Some(event));
                     }
                 }
-                // It was in the log already.
+                // Already read from the log.
                 Ok(_) => {}
                 Err(RecvError::Lagged(_)) => self.behind = true,
                 Err(RecvError::Closed) => return Ok(None),

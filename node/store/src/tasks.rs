@@ -1,4 +1,4 @@
-//! Work asked of the swarm and work done for it: what a task machine must find again after a crash.
+//! Tasks given to the swarm and tasks done for it: what the task state machine must recover after a crash.
 
 use pagi_task::{Change, Durable, TaskIdError};
 
@@ -33,7 +33,7 @@ pub(crate) fn prepare(change: &Change) -> Result<PreparedOp, StoreError> {
     }
 }
 
-/// Reads; see those of the other records for their errors.
+/// Task reads. They return the same errors as the store's other reads.
 impl Store {
     /// Every task's record, asked or worked on.
     ///

@@ -1,9 +1,9 @@
 //! The one thread that writes.
 //!
-//! It takes what is queued, up to a bound, as one group: one transaction, one fsync, then the
-//! answers. Where one write of a group fails, the transaction is aborted and the group's writes are
-//! done again one by one, so that a failure is its own writer's alone. A failure of the disk closes the
-//! store: the database does nothing more until it is opened again.
+//! It commits what is queued, up to a limit, as one group: one transaction, one fsync, then the replies. If one
+//! write fails, the transaction is aborted and the group's writes are retried one by one, so that only the
+//! failing write's caller gets an error. A disk failure closes the store: the database is unusable until it is
+//! reopened.
 
 use std::{
     fs::File,
@@ -28,14 +28,14 @@ const MAX_GROUP: usize = 256;
 /// Bytes of records after which a group is full.
 const MAX_GROUP_BYTES: usize = 8 * 1024 * 1024;
 
-/// What the writer is asked.
+/// A command for the writer.
 #[derive(Debug)]
 pub(crate) enum Command {
-    /// To write a batch and answer after the commit.
+    /// Write a batch and reply after the commit.
     Write(Job),
-    /// To answer once the deferred records are committed.
+    /// Reply once the deferred records are committed.
     Flush(oneshot::Sender<()>),
-    /// To do what is queued and end.
+    /// Finish what is queued and exit.
     Close,
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct Shared {
     db: RwLock<Option<Database>>,
     /// Whether the store is closed, for those who wait for it.
     pub(crate) closed: watch::Sender<bool>,
-    /// What closed it, where nobody asked for that.
+    /// The error that closed the store, if it was not closed on request.
     pub(crate) failure: OnceLock<StoreError>,
     deferred: Mutex<Deferred>,
 }
@@ -91,7 +91,7 @@ impl Shared {
             .take()
     }
 
-    /// Keeps the first error after which the database does nothing more.
+    /// Records the first error that leaves the database unusable.
     fn note(&self, error: &StoreError) {
         use redb::Error::{Backend, Io, LockPoisoned, PreviousIo};
         if let StoreError::Database(cause) = error
@@ -102,7 +102,7 @@ impl Shared {
     }
 }
 
-/// Says that the store is closed when it is dropped, so that nobody waits for a writer that panicked.
+/// Marks the store as closed on drop, so that nobody waits for a writer that panicked.
 struct Closing(Arc<Shared>);
 
 impl Drop for Closing {
@@ -153,7 +153,7 @@ impl Writer {
             let mut next = Some(command);
             while let Some(command) = next.take() {
                 match command {
-                    // From here on nothing is queued, and what was is still received.
+                    // No new commands are accepted; those already queued are still received.
                     Command::Close => self.queue.close(),
                     Command::Flush(done) => flushes.push(done),
                     Command::Write(job) => {
@@ -199,7 +199,7 @@ impl Writer {
             Ok(outcomes) => {
                 for (job, outcome) in group.into_iter().zip(outcomes) {
                     self.publish(job.batch, &outcome);
-                    // Whoever stopped waiting still has the write.
+                    // The write is committed even if the caller stopped waiting.
                     let _ = job.reply.send(Ok(outcome));
                 }
             }
@@ -235,7 +235,7 @@ impl Writer {
                 Ok(outcomes)
             }
             Err(error) => {
-                // The error that brought us here says more than one of the abort would.
+                // Return the original error: it is more informative than an error from the abort.
                 if let Err(abort) = txn.abort() {
                     tracing::error!(error = %abort, "a failed write could not be rolled back");
                 }
@@ -253,7 +253,7 @@ impl Writer {
             _ => None,
         });
         for (event, &seq) in events.zip(&outcome.events) {
-            // No receiver is no failure: they may all have gone by now.
+            // Having no receiver is not an error: all may have been dropped by now.
             let _ = self.live.send(LoggedEvent { seq, event });
         }
     }
@@ -261,9 +261,9 @@ impl Writer {
 
 /// Why a group was not committed.
 enum Failure {
-    /// One of its writes failed; the others deserve another try.
+    /// One of the group's writes failed; the others should be retried.
     Write(StoreError),
-    /// The transaction itself failed; nothing would be better one by one.
+    /// The transaction itself failed; retrying the writes one by one would not help.
     Transaction(StoreError),
 }
 

@@ -1,4 +1,4 @@
-//! Whether what was done is about what the goal asks.
+//! Checks whether the tool calls and their answer are relevant to the goal.
 
 use std::{cmp::Reverse, collections::BTreeSet, sync::LazyLock};
 
@@ -19,19 +19,19 @@ use crate::{
     },
 };
 
-/// Another time than now.
+/// Matches a reference to a time other than now.
 static OTHER_TIME: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)\b(?:yesterday|tomorrow|tonight|earlier|previously|(?:last|next|past|previous)\s+(?:\d+\s+)?(?:night|hour|day|week|month|year|time|monday|tuesday|wednesday|thursday|friday|saturday|sunday)s?|(?:seconds?|minutes?|hours?|days?|weeks?|months?|years?)\s+ago|(?:on|since|until)\s+(?:monday|tuesday|wednesday|thursday|friday|saturday|sunday)|(?:in|since)\s+(?:19|20)\d\d)\b",
     )
 });
-/// Asks for what no figure says: how something is done, who or what does it, why, where, when.
+/// Matches questions that no number answers: how to do something, who or what causes it, why, where, when.
 static NO_FIGURE: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^\W*(?:(?:and|so|but|then)\s+)?(?:(?P<how>how)\s+(?:to|(?:can|could|do|should|would|must|might)\s+(?:i|we|you|one))|(?P<what>what)(?:['’]?s|\s+is|\s+are)?\s+(?:us|eat|tak|fill|slow|caus|hogg|consum|mak)(?:es|ing|s)|(?P<other>why|who|whom|whose|where|when))\b",
     )
 });
-/// Asks for one of several things, or for each of them.
+/// Matches a request for one of several items, or for each of them.
 static WHICH: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)\b(?:which|each|every|per)\s+(?:of\s+)?(?:(?:the|my|your|our|its|these|running)\s+)*(\p{L}+)|\bwhat\s+(\p{L}+s)\s+(?:do|does|did|is|are|has|have)\b",
@@ -45,18 +45,18 @@ static LISTED: LazyLock<Regex> = LazyLock::new(|| {
 static HOW_MANY: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?i)\bhow\s+many\s+(\p{L}+)"));
 static HOW: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?i)\bhow\s+(\p{L}+)\s+(?:is|are|was|were|does|do|has|have)\b"));
-/// What figures say how much of it there is.
+/// Words after "how" that a number can answer, as in "how full".
 const MEASURED: &str =
     "much many full empty big large small busy high low long free loaded good healthy well";
-/// Asks how something is as a whole.
+/// Matches a question about overall state or health.
 static AS_A_WHOLE: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)\bhow(?:['’]s|\s+(?:is|are|does|do))\b|\b(?:health|state|status|condition|performance|resources|figures|ok|okay|fine|good|well|healthy|alright|slow|busy|broken|wrong|overloaded)\b",
     )
 });
 
-/// Whether the calls an answer rests on are about what the goal asks: only then are they a way to
-/// reach it, whatever a model made of them. `keywords` are those the lesson would have.
+/// Whether the calls behind an answer are relevant to the goal. Only then do they count as a way to reach it,
+/// whatever a model concluded from them. `keywords` are those the lesson would have.
 pub(crate) fn covers(
     goal: &str,
     tools: &[ToolInfo],
@@ -70,8 +70,8 @@ pub(crate) fn covers(
         let steps = answering.filter_map(|at| outcome.templates.get(*at)?.as_ref());
         let mut fills = steps.flat_map(|step| step.parameters.values());
         let told = fills.any(|fill| matches!(fill, Fill::Slot(_)));
-        // What a tool finds that is told nothing of the goal is the same whatever is asked: it is no way
-        // to what it does not speak of.
+        // A tool that takes no input from the goal returns the same result for any goal, so it is no solution for
+        // keywords that it does not mention.
         let (known, _) = spoken(goal, tools, &outcome.calls, &templates, judged);
         let unspoken = coverage::unspoken(goal, &known);
         return judged.reached
@@ -92,8 +92,8 @@ pub(crate) fn covers(
     .is_empty()
 }
 
-/// Why the answer is none to `goal`, as the end of "This does not answer the goal: "; `None` where it is
-/// one. `learned` are words that lessons add to those of the calls.
+/// Why the answer does not answer `goal`, worded to follow "This does not answer the goal: "; `None` if it does.
+/// `learned` are words that lessons add to those of the calls.
 pub(crate) fn lacks(
     goal: &str,
     tools: &[ToolInfo],
@@ -132,7 +132,7 @@ pub(crate) fn lacks(
                 return Some(about(words));
             }
         } else if is_told_nothing(step) && reads(tools, &call.tool) {
-            // It says the same whatever is asked.
+            // This tool returns the same result for any goal.
             known.extend(taught(&call.tool));
             let words = coverage::beside(&Condition::blanked(goal), &known);
             if !words.is_empty() {
@@ -150,13 +150,13 @@ fn reads(tools: &[ToolInfo], name: &str) -> bool {
     tools.iter().any(|tool| tool.name == name && tool.read_only)
 }
 
-/// Whether a call takes nothing of the goal.
+/// Whether none of the call's parameters comes from the goal.
 fn is_told_nothing(step: &CaseStep) -> bool {
     let mut fills = step.parameters.values();
     !fills.any(|fill| matches!(fill, Fill::Slot(_)))
 }
 
-/// What `goal` asks beyond the figures and lists of now in `result`.
+/// What `goal` asks for that the current numbers and lists in `result` cannot answer.
 fn asks_for_more(
     goal: &str,
     said: &BTreeSet<String>,
@@ -172,7 +172,7 @@ fn asks_for_more(
     let lists = |what: &str| {
         let what = coverage::widened(&term_set(what));
         let of_it = |name: &str| !term_set(name).is_disjoint(&what);
-        // What a tool lists that measures nothing is what its name says.
+        // If the result has no numbers, the tool's name says what its lists contain.
         let named = all.is_empty() && of_it(tool);
         let mut lists = record.iter().filter(|(_, value)| value.is_array());
         lists.any(|(key, _)| named || of_it(key))
@@ -228,7 +228,7 @@ fn asks_for_more(
     (!general && named.is_empty()).then(|| "it has no such figure".to_owned())
 }
 
-/// The texts that a look into memory found.
+/// The texts of the notes in a memory lookup's result.
 fn noted(result: &Value) -> impl Iterator<Item = &str> {
     let notes = result.get("memories").and_then(Value::as_array);
     notes
@@ -237,8 +237,8 @@ fn noted(result: &Value) -> impl Iterator<Item = &str> {
         .filter_map(|note| note.get("content")?.as_str())
 }
 
-/// Of what looks into memory found, leaves the notes that say all that `goal` asks, where any does: the
-/// newest first, since it is what holds now.
+/// Filters memory lookups to the notes that cover all of `goal`, if there are any. Sorts them newest first,
+/// because the newest is the one that is valid now.
 pub(crate) fn keep_fitting(goal: &str, calls: &mut [Call]) {
     let fits = |note: &Value| {
         let text = note.get("content").and_then(Value::as_str);
@@ -257,7 +257,8 @@ pub(crate) fn keep_fitting(goal: &str, calls: &mut [Call]) {
     }
 }
 
-/// The answer of a tool that lists what the goal asks for, told nothing of it, and has none.
+/// The answer "none", if a tool that takes no input from the goal lists what the goal asks for
+/// and its lists are empty.
 pub(crate) fn none_there(
     goal: &str,
     tools: &[ToolInfo],
@@ -287,9 +288,8 @@ pub(crate) fn none_there(
     })
 }
 
-/// Of `missing`, what is left with the words that lessons about the answering tools add. They help an
-/// answer that speaks of something the goal names, so that no chain of lessons leads from one matter to
-/// another.
+/// What is still `missing` after adding the words from lessons about the answering tools. Those words count only
+/// if the answer mentions something the goal names, so that a chain of lessons cannot drift to another topic.
 pub(crate) fn understood(
     goal: &str,
     missing: Vec<String>,
@@ -318,7 +318,7 @@ pub(crate) fn understood(
     coverage::missing(goal, &known, false)
 }
 
-/// What `goal` asks about and neither the answer nor the calls it rests on speak of, nor `learned`.
+/// The words of `goal` that are not covered by the answer, by the calls behind it, or by `learned`.
 pub(crate) fn missing(
     goal: &str,
     tools: &[ToolInfo],
@@ -332,8 +332,8 @@ pub(crate) fn missing(
     coverage::missing(goal, &known, literal)
 }
 
-/// The look into memory that found a note about all that the question `goal` asks, where the answer
-/// speaks of a part of it only, or `lacks` something.
+/// The index of the memory lookup that found a note covering the whole question `goal`. Only given if the answer
+/// covers just a part of the question, or `lacks` something.
 pub(crate) fn remembered(
     goal: &str,
     tools: &[ToolInfo],
@@ -358,7 +358,7 @@ pub(crate) fn remembered(
     })
 }
 
-/// The stems of an answer and of the calls it rests on, and whether a tool took a literal of the goal.
+/// The word stems of an answer and of the calls behind it, and whether a tool took a literal from the goal.
 fn spoken(
     goal: &str,
     tools: &[ToolInfo],
@@ -381,7 +381,7 @@ fn spoken(
         for fill in fills {
             if let Fill::Slot(slot) = fill {
                 literal |= !["text", "goal", "rest"].contains(&slot.as_str());
-                // A tool that acts on a text was given the matter of the goal.
+                // A tool that acts on a text received the goal's subject as input.
                 literal |= info.is_some_and(|tool| !tool.read_only);
                 if info.is_some_and(|tool| !tool.read_only) {
                     known.extend(terms(goal));

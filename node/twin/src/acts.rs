@@ -1,4 +1,4 @@
-//! Acts of twins: allowed or not, done, audited.
+//! Actions of twins: permission check, execution and audit.
 
 use pagi_api::{
     now_text,
@@ -16,7 +16,7 @@ use crate::{
 };
 
 impl Mind {
-    /// Acts. The act is audited whether it is done, refused or fails.
+    /// Performs an action. It is audited whether it succeeds, is refused or fails.
     ///
     /// # Errors
     /// [`TwinError::UnknownTwin`], [`TwinError::Act`].

@@ -1,4 +1,4 @@
-//! The twin's hands: a desktop notification, a file in the twin's own folder.
+//! Actions a twin can perform: show a desktop notification, or write a file in its own folder.
 //!
 //! Tool calls as acts go through the gateway and are not here. Every act is checked against the
 //! node's allow-list and written to the audit log by the caller.
@@ -27,7 +27,7 @@ pub enum ActError {
         "the action `{0}` is not allowed on this node: add it to `actuator.allow` in the configuration"
     )]
     NotAllowed(String),
-    /// The parameters do not fit.
+    /// The parameters are invalid.
     #[error("{0}")]
     Parameters(String),
     /// The path leaves the twin's folder.
@@ -36,7 +36,7 @@ pub enum ActError {
     /// This machine shows no notifications.
     #[error("this machine shows no desktop notifications: {0}")]
     NoDesktop(String),
-    /// The file system said no.
+    /// A file system operation failed.
     #[error("cannot write {path}: {source}")]
     Io {
         /// The file.
@@ -88,7 +88,7 @@ pub fn notify_and_open(
     body: &str,
     mut open: std::process::Command,
 ) -> Result<(), ActError> {
-    // Some desktops keep notifications for ever, and each one that can be clicked holds a thread.
+    // Some desktops keep notifications forever, and each clickable one blocks a thread.
     static CLICKABLE: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(16);
     let place = CLICKABLE.try_acquire();
     let mut notification = notify_rust::Notification::new();
@@ -103,7 +103,7 @@ pub fn notify_and_open(
         .map_err(|error| ActError::NoDesktop(error.to_string()))?;
     #[cfg(target_os = "linux")]
     if place.is_ok() {
-        // Its output holds a login, which does not belong in the log.
+        // The command's output contains a login, which must not reach the log.
         shown.wait_for_action(|action| {
             if action == "default" {
                 let _ = open.output();
@@ -113,7 +113,7 @@ pub fn notify_and_open(
     Ok(())
 }
 
-/// Writes `{path, content}` below `folder`; whole or not at all. Symbolic links that lead out of the
+/// Atomically writes `{path, content}` below `folder`. Symbolic links that lead out of the
 /// folder are not followed.
 ///
 /// # Errors
@@ -146,14 +146,14 @@ pub fn write_file(folder: &Path, parameters: &Value) -> Result<Value, ActError> 
     {
         dir.create_dir_all(parent).map_err(at)?;
     }
-    // A name that no file of the twin's has.
+    // A temporary name that cannot collide with the twin's files.
     let part = path.with_file_name(format!(".{}.part", Uuid::new_v4()));
     let mut file = dir.create(&part).map_err(at)?;
     file.write_all(wanted.content.as_bytes())
         .and_then(|()| file.sync_all())
         .map_err(at)?;
     dir.rename(&part, &dir, &path).map_err(at)?;
-    // The new name is on disk only with its folder. Opened again as a file, for a `Dir` cannot be synced.
+    // The rename is durable only once the folder is synced. A `Dir` cannot be synced, so open it as a file.
     let parent = path
         .parent()
         .filter(|parent| !parent.as_os_str().is_empty())

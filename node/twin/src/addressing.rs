@@ -1,14 +1,14 @@
-//! Who is meant: names of twins become their DIDs before anything is sent.
+//! Resolves names of twins to their DIDs before anything is sent.
 
 use pagi_api::goal::PlannedStep;
 use serde_json::{Value, json};
 
 use crate::{error::TwinError, mind::Mind};
 
-/// The tool that knows who is there.
+/// The tool that lists the known twins.
 const KNOWN: &str = "list_known_twins";
 
-/// The parameters that take a DID and have a name.
+/// The parameters that expect a DID but hold a name.
 fn names(parameters: &Value) -> Vec<(String, String)> {
     let fields = parameters.as_object().into_iter().flatten();
     let named = fields.filter_map(|(key, value)| {
@@ -19,14 +19,14 @@ fn names(parameters: &Value) -> Vec<(String, String)> {
     named.collect()
 }
 
-/// Name and DID of each twin that has both, in what the tool answered.
+/// Name and DID of each twin in the tool's result that has both.
 fn named_twins(known: &Value) -> impl Iterator<Item = (&str, &str)> {
     let twins = known.get("twins").and_then(Value::as_array);
     let twins = twins.into_iter().flatten();
     twins.filter_map(|twin| Some((twin.get("name")?.as_str()?, twin.get("did")?.as_str()?)))
 }
 
-/// The DIDs of the twins called `name`, in what the tool answered.
+/// The DIDs of the twins called `name` in the tool's result.
 fn called<'a>(known: &'a Value, name: &str) -> Vec<&'a str> {
     let wanted = name.trim().to_lowercase();
     let same = named_twins(known).filter(|(own, _)| own.trim().to_lowercase() == wanted);
@@ -37,10 +37,10 @@ fn called<'a>(known: &'a Value, name: &str) -> Vec<&'a str> {
 }
 
 impl Mind {
-    /// Puts DIDs in the place of names in a call. Gives what is wrong where a name is nobody's, or several have it.
+    /// Replaces names in a call with DIDs. Returns an error text if a name is unknown or ambiguous.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Store errors.
     pub(crate) async fn address(
         &self,
         twin_id: &str,
@@ -78,11 +78,11 @@ impl Mind {
     }
 }
 
-/// Whether `goal` has every text and figure of `parameters`: then nothing in them was made up. `named` tells the
-/// names of DIDs.
+/// Whether `goal` contains every text and number in `parameters`, so that none was made up.
+/// `named` maps a DID to its names.
 fn tells(goal: &str, parameters: &Value, named: &dyn Fn(&str) -> Vec<String>) -> bool {
     let said = goal.to_lowercase();
-    // As a whole: "Bo" is not in "Bob", nor "/home" in "/home/me".
+    // Match whole words only: "Bo" is not in "Bob", nor "/home" in "/home/me".
     let is_said = |text: &str| {
         let text = text.to_lowercase();
         let text = text.trim().trim_end_matches(['.', '!']);
@@ -103,7 +103,7 @@ fn tells(goal: &str, parameters: &Value, named: &dyn Fn(&str) -> Vec<String>) ->
         }
         Value::Array(items) => items.iter().all(|item| tells(goal, item, named)),
         Value::Object(fields) => fields.iter().all(|(key, value)| match value {
-            // Then the key is all that it says.
+            // For a flag or null, the key is the only information.
             Value::Null | Value::Bool(_) => is_said(key),
             _ => tells(goal, value, named),
         }),
@@ -111,7 +111,7 @@ fn tells(goal: &str, parameters: &Value, named: &dyn Fn(&str) -> Vec<String>) ->
 }
 
 impl Mind {
-    /// Whether `goal` says all that a call would be given.
+    /// Whether `goal` contains every parameter value of a call.
     pub(crate) async fn tells_all(&self, twin_id: &str, goal: &str, parameters: &Value) -> bool {
         let has_did = parameters.to_string().contains("did:");
         let known = match has_did {

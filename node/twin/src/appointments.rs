@@ -1,4 +1,5 @@
-//! Appointments, for a planner: into the user's calendar tool where there is one, else a note and a reminder.
+//! How the planner makes appointments: with the user's calendar tool if there is one, else as
+//! a note and a reminder.
 
 use std::sync::LazyLock;
 
@@ -16,7 +17,7 @@ use crate::{
     trace::Trace,
 };
 
-/// So many notes on the matter are searched for a liking.
+/// Maximum number of related notes searched for a preferred time of day.
 const NOTES: usize = 5;
 
 /// A date and time as in RFC 3339.
@@ -26,13 +27,13 @@ static LIKING: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r"(?i)\bI (?:prefer|like)\b[^.;,]*?\b(morning|afternoon|evening)s?\b")
 });
 
-/// The hour at which a note says that its writer likes to have `what`.
+/// The hour that `note` gives as its writer's preference for `what`.
 fn liked_hour(note: &str, what: &str) -> Option<i8> {
     let found = LIKING.captures(note)?;
     let lower = found[0].to_lowercase();
     let denials = ["not", "no", "never", "avoid", "without", "except"];
     let is_denied = lower.split(' ').any(|word| denials.contains(&word));
-    // "With Anna" may stand in a note on anything.
+    // Ignore "with Anna": it may appear in a note on any subject.
     let kind = terms(what.split(" with ").next().unwrap_or(what));
     let is_about_it = terms(&lower).iter().any(|term| kind.contains(term));
     let hour = match found[1].to_lowercase().as_str() {
@@ -43,7 +44,8 @@ fn liked_hour(note: &str, what: &str) -> Option<i8> {
     (is_about_it && !is_denied).then_some(hour)
 }
 
-/// The parameters that enter `what` at `start` with `tool`; `None` where it is no calendar that takes just these.
+/// The parameters for `tool` to enter `what` at `start`; `None` if it is not a calendar tool
+/// or needs other parameters.
 fn entry(tool: &ToolInfo, what: &str, start: &ZonedDateTime) -> Option<Value> {
     let has = |text: &str, words: &str| terms(words).iter().any(|word| terms(text).contains(word));
     let is_calendar = !tool.read_only
@@ -107,7 +109,7 @@ impl Mind {
         Ok(liked.unwrap_or((start, None)))
     }
 
-    /// Keeps an appointment of the user.
+    /// Records an appointment for the user.
     pub(crate) async fn keep_appointment(
         &self,
         trace: &mut Trace,
@@ -116,7 +118,7 @@ impl Mind {
         appointment: &Appointment,
     ) -> Result<Outcome, Stop> {
         let (start, note) = self.start_of(&trace.twin.twin_id, appointment).await?;
-        // The answer may quote a note, which must not outlive it there.
+        // The answer may quote a note, and the quote must not outlive the note.
         trace.only_repeats = true;
         let what = &appointment.what;
         let said = format!("{what} on {}", start.strftime("%A, %-d %B %Y at %H:%M"));
@@ -145,7 +147,7 @@ impl Mind {
         if outcome.judged.reached {
             if tools.iter().any(|tool| tool.name == REMEMBER) {
                 let note = json!({"content": format!("I have {said}")});
-                // A note that fails is a step of the goal; the reminder stands all the same.
+                // A failure to save the note shows as a step of the goal; the reminder stays valid.
                 let _ = self.call_tool(trace, playbook, REMEMBER, note).await?;
             }
             outcome.judged.output = format!(

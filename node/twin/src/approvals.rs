@@ -1,7 +1,7 @@
-//! Calls that change something wait here for the user's word.
+//! Tool calls that change something wait here for the user's approval.
 //!
-//! The call is kept, not the goal: whoever asked gets an answer at once that says what waits, and the call is done
-//! when the user says yes, be that a day and a restart later.
+//! The call is stored, not the goal. The caller immediately gets an answer that says what is pending. The call
+//! runs when the user approves it, even a day and a restart later.
 
 use std::time::Duration;
 
@@ -23,19 +23,19 @@ use crate::{
     rules::with_rule,
 };
 
-/// The documents that hold the calls, by their numbers.
+/// Name prefix of the documents that store the calls, by id.
 const CALLS: &str = "approvals/";
-/// How long a call can be answered.
+/// How long a pending call can be answered before it expires.
 const LASTS: Duration = Duration::from_secs(24 * 3600);
-/// So many calls are kept, those that wait first.
+/// Maximum number of stored calls. Pending ones are evicted last.
 const MOST: usize = 200;
-/// How long a server waits for the answer to its question.
+/// How long an MCP server waits for the user to answer its question.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// How often a waiting goal looks whether its approval has expired.
+/// How often a waiting goal checks whether its approval has expired.
 const EXPIRY_CHECK: Duration = Duration::from_secs(60);
 
-/// What happens to calls that change something, where nothing was said of the tool.
+/// What happens to calls that change something, if no rule covers the tool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Mode {
@@ -49,11 +49,11 @@ pub enum Mode {
 }
 
 fn call_name(id: u64) -> String {
-    // As many digits as the largest number has, so that names sort as numbers do.
+    // Padded to the width of `u64::MAX`, so that names sort in numeric order.
     format!("{CALLS}{id:020}")
 }
 
-/// The call as it stands at `now`.
+/// The call's state at `now`: expired if its deadline has passed.
 fn at(now: Timestamp, mut approval: Approval) -> Approval {
     let until = approval.expires_at.parse::<Timestamp>();
     if approval.state == ApprovalState::Waiting && until.is_ok_and(|until| until < now) {
@@ -63,10 +63,10 @@ fn at(now: Timestamp, mut approval: Approval) -> Approval {
 }
 
 impl Mind {
-    /// The calls that wait or waited for the user, the newest first, and what was said for good.
+    /// Pending and past approvals, newest first, and the user's standing rules.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Store errors.
     pub fn approvals(&self) -> Result<Approvals, TwinError> {
         let now = Timestamp::now();
         let calls = self.store().documents(CALLS)?.into_iter().rev();
@@ -77,7 +77,7 @@ impl Mind {
         })
     }
 
-    /// Keeps a call until the user answers.
+    /// Stores a call until the user answers.
     pub(crate) async fn ask_user(&self, draft: Approval) -> Result<Approval, TwinError> {
         let (twin_id, tool) = (draft.twin_id.as_str(), draft.tool.as_str());
         let lasts = if draft.question.is_some() {
@@ -112,7 +112,7 @@ impl Mind {
         let mut batch = Batch::new()
             .document(call_name(approval.id), json!(approval))
             .event(event.about(tool));
-        // Those that wait no longer go first, and of them the oldest.
+        // Evict calls that are no longer pending first, oldest first.
         let mut old: Vec<&Approval> = known.iter().rev().collect();
         old.sort_by_key(|call| call.state == ApprovalState::Waiting);
         for call in old.iter().take((known.len() + 1).saturating_sub(MOST)) {
@@ -122,11 +122,11 @@ impl Mind {
         Ok(approval)
     }
 
-    /// Takes the user's word on a call, and makes the call where that is yes.
+    /// Records the user's decision on a call, and runs the call if it is approved.
     ///
     /// # Errors
-    /// [`TwinError::NoApproval`], [`TwinError::Answered`] where it waits no longer, [`TwinError::Unethical`],
-    /// [`TwinError::Stopped`], and those of the store. A call that fails is no error.
+    /// [`TwinError::NoApproval`], [`TwinError::Answered`] if it is no longer pending, [`TwinError::Unethical`],
+    /// [`TwinError::Stopped`], and store errors. A failing tool call is not an error.
     pub async fn decide(&self, id: u64, answer: AnswerApproval) -> Result<Approval, TwinError> {
         let AnswerApproval {
             decision: answer,
@@ -184,16 +184,16 @@ impl Mind {
             batch = with_rule(batch, &mut rule);
         }
         if !is_yes {
-            // Other pages that show the call must learn that it is answered.
+            // Notify other pages that show the call that it has been answered.
             let payload = json!({"approval": id, "tool": approval.tool, "state": approval.state});
             batch = batch.event(
                 event_now(EventType::ActionRequested, "approvals", payload)
                     .about_twin(&approval.twin_id),
             );
         }
-        // On disk before the call: a crash must not have it made again.
+        // Persist before calling, so that a crash cannot cause a second call.
         self.store().write(settled(batch, &approval)).await?;
-        // It waits no longer, so nobody can answer it again while the tool runs.
+        // The call is no longer pending, so it cannot be answered again while the tool runs.
         drop(one);
         if !is_yes {
             self.inner.settled.notify_waiters();
@@ -251,10 +251,10 @@ impl Mind {
         tokio::time::timeout(QUESTION_TIMEOUT, answer).await.ok()?
     }
 
-    /// Marks the calls that were under way when the node stopped as failed. For the start of a node.
+    /// Marks calls that were running when the node stopped as failed. Call this at startup.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Store errors.
     pub async fn fail_interrupted_calls(&self) -> Result<(), TwinError> {
         for mut call in self.approvals()?.calls {
             if call.state == ApprovalState::Begun {
@@ -270,7 +270,7 @@ impl Mind {
     /// Waits until a call is done, has failed, is refused or has expired.
     ///
     /// # Errors
-    /// [`TwinError::NoApproval`], and those of the store.
+    /// [`TwinError::NoApproval`], and store errors.
     pub async fn await_approval(&self, id: u64) -> Result<Approval, TwinError> {
         loop {
             let settled = self.inner.settled.notified();
@@ -295,7 +295,7 @@ impl Mind {
     }
 }
 
-/// `batch` with a call as it stands now, and the audit record of that.
+/// Adds the call's current state and an audit record of it to `batch`.
 fn settled(batch: Batch, approval: &Approval) -> Batch {
     let detail = json!({"approval": approval.id, "state": approval.state,
         "result": shown(&approval.tool, &approval.result)});

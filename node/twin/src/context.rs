@@ -1,7 +1,7 @@
 //! Builds the context of a goal: layers in the playbook's order of priority, within a token budget.
 //!
-//! Tokens are estimated by the script of the characters, which is right within about a fifth for English and
-//! the tokenizers in use, and rather too many elsewhere; no tokenizer is shipped for an estimate.
+//! Token counts are estimated from the script of the characters. That is within about 20% for English and the
+//! tokenizers in use, and tends to overestimate otherwise. No tokenizer is shipped just for an estimate.
 
 use pagi_api::goal::{BuiltContext, ContextSource};
 use pagi_inference::tokens;
@@ -14,7 +14,7 @@ use crate::{
     planner::{KnownCase, ToolInfo},
 };
 
-/// What a context can be made of.
+/// The inputs from which a context is built.
 pub struct Material<'a> {
     /// The twin.
     pub twin_id: &'a str,
@@ -22,7 +22,7 @@ pub struct Material<'a> {
     pub goal: &'a str,
     /// The playbook in force.
     pub playbook: &'a Playbook,
-    /// The playbook that the swarm was founded with: what may give orders.
+    /// The playbook that the swarm was founded with. Only this one may give instructions.
     pub founding: &'a Playbook,
     /// Tools the twin may call.
     pub tools: &'a [ToolInfo],
@@ -34,7 +34,7 @@ pub struct Material<'a> {
     pub bullets: Vec<(String, String)>,
     /// Weigh memories by this emotion.
     pub emotion: Option<&'a EmotionRecord>,
-    /// It is for a model, which is given the goal and the tools beside it.
+    /// The context is for a model, which receives the goal and the tools separately.
     pub for_model: bool,
 }
 
@@ -52,7 +52,8 @@ impl Part {
         self.layer == "goal" || instructs && self.reference != MOOD
     }
 
-    /// Its heading, where the part before is of another layer, and the tokens of both.
+    /// The part's heading (empty if the previous part is of the same layer), and the token
+    /// cost of part and heading.
     fn priced(&self, before: &str) -> (&'static str, usize) {
         let title = if self.layer == before {
             ""
@@ -63,27 +64,27 @@ impl Part {
     }
 }
 
-/// The context of a goal as a model is given it: who may give it orders, and what is only information.
+/// A goal's context as a model receives it, split into trusted instructions and untrusted information.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Told {
     /// Instructions and principles of the swarm's founding, and the mood.
     pub system: String,
-    /// What others may have written: memories, lessons, changed instructions. A line for each, with its
-    /// breaks as `\n`, so that none can pass for a heading or an instruction.
+    /// Text that others may have written: memories, lessons, changed instructions. One line each, with line breaks
+    /// escaped as `\n`, so that none can pose as a heading or an instruction.
     pub data: String,
 }
 
 /// The reference of the instructions.
 const SYSTEM_PROMPT: &str = "instructions.system_prompt";
-/// The reference of the part that tells the mood.
+/// The reference of the part that describes the mood.
 const MOOD: &str = "emotion";
-/// So much of a conversation is always told: the last three questions and their answers.
+/// Number of recent conversation entries included regardless of relevance: three questions and their answers.
 const LAST_SAID: usize = 6;
 const DEFAULT_ORDER: [&str; 5] = ["system", "tools", "goal", "memory", "reflection"];
 
-/// Builds the context. Goal, instructions and principles are always in it; every other part only while
-/// the budget lasts, in the order of priority. A model gets no part that it is given beside the context,
-/// but the goal takes its room all the same.
+/// Builds the context. Goal, instructions and principles are always included; other parts are added in order of
+/// priority while the budget lasts. Parts that a model receives separately are left out, but the goal still counts
+/// against the budget.
 #[must_use]
 pub fn build(material: Material<'_>) -> (BuiltContext, Told) {
     let budget = material
@@ -125,7 +126,7 @@ pub fn build(material: Material<'_>) -> (BuiltContext, Told) {
         heading = part.layer;
         true
     });
-    // Memories are chosen by what they are worth, and told as they happened.
+    // Memories are selected by relevance, but listed in chronological order.
     if let Some(memories) = parts
         .chunk_by_mut(|a, b| a.layer == b.layer)
         .find(|layer| layer.first().is_some_and(|part| part.layer == "memory"))
@@ -197,8 +198,8 @@ fn title(layer: &str) -> &'static str {
     }
 }
 
-/// The lines of a context that a question can be answered from: headings, instructions, tools and
-/// the goal itself answer nothing. Of any other text, every line.
+/// The lines of a context that can answer a question: all but headings, instructions, tools and the goal itself.
+/// For a text that is not a context, every line.
 pub(crate) fn passages(context: &str) -> Vec<&str> {
     let silent = ["system", "tools", "goal"].map(title);
     let mut heading = "";
@@ -305,9 +306,8 @@ fn tools(material: &Material<'_>, parts: &mut Vec<Part>) {
     }
 }
 
-/// What was said last, newest first, and then the best-fitting memories, weighted by emotion where one is
-/// given: in a strong mood, entries of the same colour come up more easily (mood congruence), and more so
-/// the higher the activation.
+/// Adds the latest conversation entries, newest first, then the most relevant memories. If an emotion is given,
+/// entries whose tone matches the mood rank higher (mood congruence), the more so the higher the activation.
 fn memory(material: &Material<'_>, parts: &mut Vec<Part>) {
     let top = material
         .playbook
@@ -358,7 +358,7 @@ fn memory(material: &Material<'_>, parts: &mut Vec<Part>) {
     }
 }
 
-/// The colour of a text, -1 to 1, by the mood words and a few plain words in it.
+/// The sentiment of a text, -1 to 1, from its mood words and a few common words.
 fn tone(text: &str) -> f64 {
     const GOOD: [&str; 10] = [
         "good",

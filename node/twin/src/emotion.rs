@@ -26,7 +26,7 @@ const FEELINGS: [(&str, f64, f64); 7] = [
 ];
 /// The kind of the examples that show no feeling.
 pub(crate) const NO_FEELING: &str = "-";
-/// The part of the way to its user's feeling that a twin goes at once.
+/// The fraction of the distance to its user's feeling that a twin's emotion moves in one step.
 const SYMPATHY: f64 = 0.6;
 
 impl Feeling {
@@ -46,7 +46,7 @@ pub(crate) fn examples() -> impl Iterator<Item = (&'static str, &'static str)> {
     lines.filter_map(|line| line.split_once('\t'))
 }
 
-/// Half of a deviation from rest is gone after this long, milliseconds.
+/// Half-life of an emotion's deviation from rest, in milliseconds.
 pub const HALF_LIFE_MS: u64 = 30 * 60 * 1000;
 /// Activation at rest.
 pub const REST_ACTIVATION: f64 = 0.3;
@@ -97,7 +97,7 @@ pub fn decayed(emotion: &EmotionRecord, now_ms: u64) -> EmotionRecord {
     let towards = |value: f64, rest: f64| rest + (value - rest) * keep;
     let valence = towards(emotion.valence, REST_VALENCE);
     let activation = towards(emotion.activation_level, REST_ACTIVATION);
-    // A word the user chose stays while most of the feeling does.
+    // Keep a mood word that the user chose until half of the feeling has decayed.
     let word = if keep > 0.5 {
         emotion.mood.clone()
     } else {

@@ -1,7 +1,8 @@
 //! Which model a node's goals go to, and which it can lend.
 //!
-//! Without configuration the [planner](crate::planner) thinks, helped by the models in the node. With a model of a
-//! server or of another node, every goal goes to that; the planner steps in only where the user allowed it.
+//! By default the [planner](crate::planner) handles goals, helped by the node's local models. If a model on a
+//! server or another node is configured, every goal goes to it; the planner is a fallback only if the user allowed
+//! that.
 
 use std::sync::PoisonError;
 
@@ -24,7 +25,7 @@ pub enum Engine {
 }
 
 impl Engine {
-    /// The engine that makes the best of `model`: a small one does not think through a goal by itself.
+    /// The engine for `model`. A small model only assists the planner: it cannot handle a goal by itself.
     #[must_use]
     pub fn with(model: ChatModel) -> Self {
         match model.is_small() {
@@ -73,7 +74,7 @@ impl Mind {
             .clone()
     }
 
-    /// Gives further goals to `engine`.
+    /// Sends future goals to `engine`.
     pub fn set_engine(&self, engine: Engine) {
         *self
             .inner
@@ -91,7 +92,7 @@ impl Mind {
         }
     }
 
-    /// The small model that helps the planner, also while the model that goals go to is away.
+    /// The small model that helps the planner, also while the main model is unavailable.
     pub(crate) fn assistant(&self) -> Option<ChatModel> {
         match self.engine() {
             Engine::Assisted(model) => Some(*model),
@@ -99,7 +100,7 @@ impl Mind {
         }
     }
 
-    /// The model that other nodes can borrow. One that is borrowed itself is not passed on.
+    /// The model that other nodes can borrow. A borrowed model is not lent on.
     #[must_use]
     pub fn own_model(&self) -> Option<ChatModel> {
         let own = self.language_model().filter(|model| !model.is_borrowed());
@@ -114,10 +115,11 @@ impl Mind {
             .collect()
     }
 
-    /// Logs that `model` wrote for the node `borrower`, and counts about so many `tokens`. The text is not kept.
+    /// Logs that `model` generated text for the node `borrower`, and records the estimated
+    /// `tokens`. The text is not stored.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Store errors.
     pub async fn record_loan(
         &self,
         borrower: &Did,

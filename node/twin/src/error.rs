@@ -1,4 +1,4 @@
-//! What a mind can fail with.
+//! Errors of a mind.
 
 use pagi_api::{ApiError, Thing};
 use pagi_messages::{DidError, OrderRefused, content::ContentError};
@@ -12,7 +12,7 @@ pub enum TwinError {
     /// There is no such twin.
     #[error("there is no twin `{0}`")]
     UnknownTwin(String),
-    /// A request is well formed but asks for something that cannot be.
+    /// A request is well formed, but its content is invalid.
     #[error("{0}")]
     Invalid(String),
     /// The store failed; nothing was acknowledged.
@@ -39,22 +39,22 @@ pub enum TwinError {
     /// The ethics gate refused a tool call, a question or an answer; the text says why.
     #[error("{0}")]
     Unethical(String),
-    /// The other side does not take a message, and trying again would not help.
+    /// The recipient rejected a message, and a retry would not help.
     #[error("the message is not taken: {0}")]
     NotTaken(String),
     /// An order to stop is in force.
     #[error(transparent)]
     Stopped(#[from] Stopped),
-    /// An order is not obeyed.
+    /// A stop or resume order was rejected.
     #[error("the order is not obeyed: {0}")]
     Order(#[from] pagi_messages::OrderRefused),
     /// An act failed or is not allowed.
     #[error(transparent)]
     Act(#[from] ActError),
-    /// No call with this number waits or waited for the user.
+    /// There is no approval with this id.
     #[error("there is no approval {0}")]
     NoApproval(u64),
-    /// The call waits no longer.
+    /// The approval is no longer pending.
     #[error(
         "approval {0} was answered already, or came to its end; `pagi approvals --all` shows how"
     )]
@@ -107,7 +107,7 @@ impl From<Stopped> for ApiError {
     }
 }
 
-/// What a stranger hears of a message that was not taken.
+/// The error that an outside sender gets for a rejected message.
 impl From<ReceiveError> for ApiError {
     fn from(error: ReceiveError) -> Self {
         let text = error.to_string();

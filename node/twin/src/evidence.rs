@@ -1,4 +1,4 @@
-//! What a lesson rests on: the run it came from, and what the same goal takes with it.
+//! The evidence for a lesson: the run it came from, and what the same goal costs with the lesson applied.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -19,9 +19,9 @@ const CALLS: &str = "calls";
 /// 1 where the goal was reached, else 0.
 const REACHED: &str = "reached";
 
-/// Measures the run as it was, and plans its goal once more as a twin would that has the lesson. Only a
-/// lesson that is followed then has measures of its own; it reaches the goal where it plans the very
-/// calls whose results answered it.
+/// Measures the actual run, then plans its goal again with the lesson applied. The lesson gets its own measures
+/// only if that plan follows it. It counts as reaching the goal if the plan has exactly the calls whose results
+/// gave the answer.
 pub(crate) fn gather(
     goal: &str,
     (playbook, tools, has_memories): (&Adopted, &[ToolInfo], bool),

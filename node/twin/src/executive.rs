@@ -36,7 +36,7 @@ use crate::{
     understood::{NOT_NOTED, has_close_note, understood},
 };
 
-/// What thinking and acting came to.
+/// The result of planning and executing a goal.
 pub(crate) struct Outcome {
     pub(crate) engine: String,
     pub(crate) fallback: Option<String>,
@@ -44,8 +44,8 @@ pub(crate) struct Outcome {
     pub(crate) calls: Vec<Call>,
     pub(crate) templates: Vec<Option<pagi_playbook::CaseStep>>,
     pub(crate) judged: Judged,
-    /// The goal was one thing, so that what was done is the way to do it; where it was not reached, the
-    /// case that was followed is to blame.
+    /// The goal was a single task, so the calls made are the way to solve it. If it was not reached, the case that
+    /// was followed is to blame.
     pub(crate) whole: bool,
 }
 
@@ -62,7 +62,7 @@ impl Outcome {
         }
     }
 
-    /// Whether all that the answer tells came out of the twin's memory, or went into it.
+    /// Whether the answer rests only on calls that read or write the twin's memory.
     fn only_repeats(&self) -> bool {
         let used = self.judged.contributed.iter();
         let mut used = used.filter_map(|at| self.calls.get(*at)).peekable();
@@ -70,7 +70,7 @@ impl Outcome {
         used.peek().is_some() && used.all(is_memory)
     }
 
-    /// An outcome in words alone, with no call behind it.
+    /// A text-only outcome, without tool calls.
     pub(crate) fn in_words(reached: bool, output: String) -> Self {
         Self::planned(Judged {
             reached,
@@ -84,7 +84,7 @@ impl Outcome {
 pub(crate) enum Stop {
     /// The ethics gate refused what the twin was about to do or say.
     Refused(Box<Refusal>),
-    /// The model gave no answer; the calls it had made before.
+    /// The model gave no answer. Holds the calls it had already made.
     Model(ModelError, Vec<Call>),
     /// The user or the budget ended it.
     Cut(crate::usage::Cutoff),
@@ -161,7 +161,7 @@ impl Mind {
             return trace.refused(refusal).await;
         }
         trace.answered(&outcome.judged);
-        // A goal that a stop broke off teaches nothing.
+        // No lesson is drawn from a goal that a stop order interrupted.
         let lesson = if trace.leaves_marks() && self.stopped(Some(&trace.twin.did)).is_none() {
             let twins = self.twins()?;
             let dids = twins.iter().filter_map(|twin| twin.did.parse().ok());
@@ -322,7 +322,7 @@ impl Mind {
             let tally = playbook.state.tally(&format!("tool:{name}"));
             (tally.helpful, tally.harmful)
         };
-        // The goal itself is a memory already; only an earlier one is worth looking for.
+        // The goal itself is already in memory; only earlier entries are worth searching.
         let has_memories =
             trace.guest.is_none() && self.store().memory_count(&trace.twin.twin_id)? > 1;
         let own = trace.guest.is_none().then_some(trace.twin.twin_id.as_str());
@@ -374,7 +374,7 @@ impl Mind {
             return Ok(nothing_to_do(goal, &drafted.plan));
         }
         let mut outcome = self.run_plan(trace, playbook, tools, goal, drafted).await?;
-        // What nobody noted may be known to everybody; but a model would make up what is the user's own.
+        // No note answers it, but it may be general knowledge. For personal questions a model would invent facts.
         let looked = outcome
             .calls
             .iter()
@@ -398,7 +398,7 @@ impl Mind {
         Ok(outcome)
     }
 
-    /// Fills in whom the steps are for; where somebody is unknown, no step is left.
+    /// Resolves the recipients of the steps. If one is unknown, all steps are dropped.
     async fn address_steps(&self, twin_id: &str, plan: &mut Plan) -> Result<(), TwinError> {
         let missing = plan.missing.len();
         for step in &mut plan.steps {
@@ -412,7 +412,7 @@ impl Mind {
         Ok(())
     }
 
-    /// A followed case that failed is not the last word: looks around as if nothing were known.
+    /// After a learned case failed, plans and runs the goal again without any cases.
     async fn retry_without_cases(
         &self,
         trace: &mut Trace,
@@ -443,7 +443,7 @@ impl Mind {
                 ..again
             });
         }
-        // What would have been done without the lesson as well is not its fault.
+        // The case is not to blame if the same tools would have been called without it.
         failed.whole = used(&again.calls) != used(&failed.calls);
         Ok(failed)
     }
@@ -465,7 +465,7 @@ impl Mind {
             if let Some(tool) = tools.iter().find(|tool| tool.name == step.tool) {
                 with_own_did(tool, &mut parameters, &trace.twin.did);
             }
-            // What changed something once is not done again for the same goal.
+            // A call with side effects is not repeated for the same goal.
             let result = match trace.done_before(&step.tool, &parameters, acts) {
                 Some(result) => result,
                 None => {
@@ -495,7 +495,7 @@ impl Mind {
         let taught = |tool: &str| planner::taught(goal, tool, tools, &cases);
         let templates = &drafted.templates;
         let lacking = lacks(goal, tools, &calls, templates, &judged, &learned, taught);
-        // What the twin was told may answer a question that the tools answer in part only.
+        // A note in memory may answer a question that the tools answer only in part.
         let beside = lacking.is_some();
         let recalled = remembered(goal, tools, &calls, templates, &judged, beside);
         if let Some(at) = recalled {
@@ -521,7 +521,7 @@ impl Mind {
         outcome.case = drafted.plan.case;
         outcome.calls = calls;
         outcome.templates = drafted.templates.into_iter().map(Some).collect();
-        // Others were told other things: to look there is no way for them.
+        // Other twins have other memories, so an answer from memory is no lesson for them.
         outcome.whole = recalled.is_none();
         Ok(outcome)
     }

@@ -1,4 +1,4 @@
-//! What a text tells of its writer's feelings, where a model for meaning is installed.
+//! Detects the writer's feelings in a text, if an embedding model is installed.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,22 +12,22 @@ use crate::{
     twins::feel,
 };
 
-/// A feeling with a lower score is a guess.
+/// Minimum score for a feeling to count as detected.
 const SURE: f32 = 0.7;
-/// A feeling must lead no feeling by so much.
+/// Minimum margin of a feeling's score over the score for "no feeling".
 const LEAD: f32 = 0.1;
-/// A longer text is pasted matter, and its feelings are not the user's, bytes.
+/// Longest text checked for feelings, in bytes. A longer one is taken to be pasted, and not the user's own.
 const MAX_TEXT_BYTES: usize = 600;
 
-/// The kinds of feelings, with the name of the model that read their examples.
+/// The classifier of feelings, with the name of the model that embedded its examples.
 pub(crate) type Feelings = tokio::sync::Mutex<Option<(String, Arc<Kinds>)>>;
 
-/// A mood in a sentence, as the model knows feelings best.
+/// Wraps a mood word in a sentence, the form in which the model recognises feelings best.
 fn in_a_sentence(mood: &str) -> String {
     format!("I feel {mood}")
 }
 
-/// The feeling that `scores` speak for, if any.
+/// The feeling that `scores` clearly indicate, if any.
 fn clearest(scores: &BTreeMap<&str, f32>) -> Option<Feeling> {
     let (kind, score) = scores.iter().max_by(|a, b| a.1.total_cmp(b.1))?;
     let none = scores.get(NO_FEELING).copied().unwrap_or_default();
@@ -38,7 +38,7 @@ impl Mind {
     /// Moves a twin's emotion towards what its user shows in `text`, and gives that feeling.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Store errors.
     pub(crate) async fn feel_with(
         &self,
         twin_id: &str,
@@ -62,7 +62,7 @@ impl Mind {
         feeling.map_or(0.0, |feeling| feeling.valence)
     }
 
-    /// The last feeling that `text` shows. A model that fails is logged, and finds none.
+    /// The last feeling that `text` shows. A model failure is logged and gives `None`.
     async fn feeling_in(&self, text: &str) -> Option<Feeling> {
         let model = self.models().name(Use::Meaning);
         let model = model.filter(|_| text.len() <= MAX_TEXT_BYTES)?;
@@ -80,7 +80,7 @@ impl Mind {
         read.find_map(|(text, parts)| clearest(&kinds.scores(&(text, parts.into_iter().next()?))))
     }
 
-    /// The kinds of feelings, as `model` reads their examples.
+    /// The classifier of feelings, trained on the examples as embedded by `model`.
     pub(crate) async fn feelings(&self, model: String) -> Result<Arc<Kinds>, TwinError> {
         let mut learned = self.inner.feelings.lock().await;
         if let Some((_, kinds)) = learned.as_ref().filter(|(by, _)| *by == model) {

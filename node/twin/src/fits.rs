@@ -1,4 +1,4 @@
-//! Which tools fit a goal by what it means, where a model for that is installed.
+//! Matches tools to a goal by meaning, if an embedding model is installed.
 
 use std::{
     collections::{BTreeMap, hash_map::DefaultHasher},
@@ -23,43 +23,45 @@ use crate::{
 
 /// Requests that no tool is for: to be answered in words.
 const NO_TOOL: &str = include_str!("no_tool.txt");
-/// The kind of those, beside the names of tools.
+/// The class name for requests that need no tool. The other classes are named after tools.
 const TALK: &str = "";
-/// How much a tool's description adds to the examples of what it is for.
+/// Weight of a tool's description in its score, if the tool has example requests.
 const DESCRIPTION: f32 = 0.25;
-/// And how much where there are none: a request is much less like a description than like another request.
+/// Weight of a tool's description if it has no examples. A request resembles a description much less than it
+/// resembles another request.
 const ALONE: f32 = 2.3;
-/// What a tool loses for each address, document or signature that it cannot use or that it lacks.
+/// Score penalty for each address, document or signature that a tool cannot use or that it lacks.
 const MISFIT: f32 = 0.25;
-/// Of a goal with more sentences, none is looked at by itself.
+/// Maximum number of sentences in a goal for them to be scored one by one as well.
 const MOST_SENTENCES: usize = 4;
-/// At most so many examples are shown to the language model.
+/// Maximum number of examples shown to the language model.
 const MOST_SHOWN: usize = 5;
-/// At most so many tools are shown to it.
+/// Maximum number of candidate tools shown to the language model.
 const MOST_CANDIDATES: usize = 3;
 
-/// What is known of the tools' requests and descriptions.
+/// The cache for the tools' example requests and descriptions.
 pub(crate) type Requests = tokio::sync::Mutex<Option<Known>>;
 
-/// What a model read of requests and descriptions.
+/// One model's embeddings of requests and descriptions.
 pub(crate) struct Known {
     /// The model.
     model: String,
     kept: Kept,
-    /// What texts mean, by their number.
+    /// Embeddings, by the hash of their text.
     meanings: BTreeMap<u64, Vector>,
-    /// What was learned of the tools with this number.
+    /// The classifier of requests, with the hash of the tools it was trained on.
     kinds: Option<(u64, Arc<Kinds>)>,
 }
 
-/// The number by which a text, or several, are known again.
+/// The hash that identifies a text, or several.
 pub(crate) fn number(of: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     of.hash(&mut hasher);
     hasher.finish()
 }
 
-/// The sentences of a goal, without the text after a colon; none where that is the whole goal, or too many.
+/// The sentences of a goal, without the text after a colon. Empty if the goal is a single
+/// sentence or has too many.
 fn sentences(goal: &str) -> Vec<String> {
     let order = goal.split(": ").next().unwrap_or(goal);
     let sentences = order.unicode_sentences().map(str::trim);
@@ -82,7 +84,7 @@ fn about(tool: &ToolInfo) -> String {
 }
 
 impl Mind {
-    /// What each of `texts` means. Each is read once and kept.
+    /// The embedding of each of `texts`. Each is computed once and cached.
     async fn meanings(
         &self,
         known: &mut Known,
@@ -108,7 +110,7 @@ impl Mind {
             .collect())
     }
 
-    /// What `model` has read: `cached`, or from disk.
+    /// The embeddings made by `model`: `cached`, or loaded from disk.
     pub(crate) fn known(&self, cached: Option<Known>, model: String) -> Result<Known, TwinError> {
         Ok(match cached.filter(|known| known.model == model) {
             Some(known) => known,
@@ -127,7 +129,7 @@ impl Mind {
         })
     }
 
-    /// `tools`, the best for `goal` first: by words, and by meaning where a model for that is installed.
+    /// `tools`, the best for `goal` first: ranked by words, and by meaning if an embedding model is installed.
     pub(crate) async fn ranked<'a>(&self, goal: &str, tools: &'a [ToolInfo]) -> Vec<&'a ToolInfo> {
         let likeness = self
             .likeness(goal, tools)
@@ -163,7 +165,7 @@ impl Mind {
         Ok(abouts.iter().map(closest).collect())
     }
 
-    /// Learns kinds of texts from `examples` and from texts `about` them, each with its kind's name.
+    /// Trains a classifier on `examples` and on descriptions (`about`), each labelled with its class name.
     pub(crate) async fn learn(
         &self,
         known: &mut Known,
@@ -179,7 +181,7 @@ impl Mind {
         ))
     }
 
-    /// Learns what requests for each of `tools` have in common, and what the tools' descriptions mean.
+    /// The classifier of requests for `tools`, trained if needed, and the embeddings of their descriptions.
     async fn learned(
         &self,
         model: String,
@@ -219,7 +221,7 @@ impl Mind {
         Ok((kinds, abouts_mean))
     }
 
-    /// Reads examples and new notes, where a model can, so that the first goal need not wait for that.
+    /// Embeds examples and new notes in advance, if a model is installed, so that the first goal need not wait.
     pub async fn read_ahead(self) {
         let Some(model) = self.models().name(Use::Meaning) else {
             return;
@@ -236,10 +238,10 @@ impl Mind {
         }
     }
 
-    /// How well each tool fits `goal`; `None` where no model can tell, or none is needed.
+    /// How well each tool fits `goal`; `None` if no embedding model is available or needed.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Store errors.
     pub(crate) async fn fits(
         &self,
         twin_id: Option<&str>,
@@ -280,7 +282,7 @@ impl Mind {
         let wanted = &whole.1;
         let (scores, slots) = (kinds.scores(&whole), Slots::parse(goal));
         let of_sentences: Vec<_> = read.map(|sentence| kinds.scores(&sentence)).collect();
-        // One sentence says what is wanted, and the others what it is about. Small talk has to be in all of them.
+        // One sentence holds the request and the others give context. For small talk, every sentence has to match.
         let score = |name: &str| {
             let of = |scores: &BTreeMap<&str, f32>| scores.get(name).copied().unwrap_or_default();
             let pick = if name == TALK { f32::min } else { f32::max };
@@ -304,7 +306,7 @@ impl Mind {
             let against = MISFIT * misfits(tool, &slots, goal) as f32;
             fits.tools.insert(tool.name.clone(), own - against);
         }
-        // What was noted on a matter speaks for looking there.
+        // A matching note raises the score of the memory lookup.
         if let Some(twin_id) = twin_id.filter(|_| is_question(goal))
             && let Some(score) = fits.tools.get_mut(RECALL)
             && let Some(found) = self.notes_like(twin_id, goal, 1).await?
@@ -327,8 +329,8 @@ impl Mind {
         Ok(Some(fits))
     }
 
-    /// The call that a model makes of the best tools, where it was taught to choose. A description alone tells
-    /// tools apart badly.
+    /// Lets a model trained for tool calling choose among the best tools. Descriptions alone
+    /// distinguish tools poorly.
     async fn chosen_call(
         &self,
         goal: &str,
@@ -357,7 +359,7 @@ impl Mind {
         are_told(goal, &parameters).then(|| (call.name, parameters.into()))
     }
 
-    /// The examples of `tool` whose parameters are told and that are most like a goal, the likest last.
+    /// The examples of `tool` that have parameters and are most similar to a goal, the most similar last.
     async fn likest<'a>(&self, tool: &'a ToolInfo, meaning: &Vector) -> Vec<&'a Example> {
         let guard = self.inner.requests.lock().await;
         let likeness = |example: &Example| {
@@ -372,8 +374,8 @@ impl Mind {
         scored.drain(first..).map(|(_, one)| one).collect()
     }
 
-    /// The parameters for a call of `tool`: those that the goal tells without doubt, and the rest as the language
-    /// model writes them. `None` where no model is needed, or none there.
+    /// The parameters for a call of `tool`: those that the goal states unambiguously, and the rest as the language
+    /// model writes them. `None` if no model is needed or available.
     async fn written(&self, goal: &str, meaning: &Vector, tool: &ToolInfo) -> Option<Value> {
         let told = told(tool, &Slots::parse(goal), goal);
         if tool.name == RECALL {
@@ -405,11 +407,11 @@ impl Mind {
     }
 }
 
-/// Figures that a sum may need though nobody says them: hours, minutes, months, and so on.
+/// Numbers that a calculation may need although the goal omits them: hours, minutes, months, and so on.
 const UNITS: [f64; 9] = [7.0, 12.0, 24.0, 30.0, 52.0, 60.0, 100.0, 365.0, 1000.0];
 
-/// Whether the figures in what a model wrote are those of the goal. A small model fills gaps with those of an
-/// example, and forgets one where there are many.
+/// Whether the numbers that a model wrote are those of the goal. A small model fills gaps with numbers from an
+/// example, and drops one if there are many.
 fn are_told(goal: &str, written: &Map<String, Value>) -> bool {
     let figures = |text: &str| -> Vec<f64> {
         let parts = text.split(|c: char| !c.is_ascii_digit() && c != '.');
@@ -430,7 +432,7 @@ fn are_told(goal: &str, written: &Map<String, Value>) -> bool {
     };
     used.iter().all(|figure| known(figure) || small(figure))
         && (!is_sum || said.iter().all(|figure| used.contains(figure)))
-        // "Half of 8" needs a figure that nobody says.
+        // "Half of 8" needs a number that is not in the goal.
         && (!is_sum || !IN_WORDS.is_match(goal) || used.len() > said.len())
 }
 
@@ -466,7 +468,7 @@ fn spelled_numbers(text: &str) -> Vec<f64> {
     numbers
 }
 
-/// Whether a text in what a model wrote is that of an example, and not of the goal.
+/// Whether a model copied a text from an example rather than from the goal.
 fn is_copied(written: &Map<String, Value>, goal: &str, tool: &ToolInfo) -> bool {
     let bare = |text: &str| text.trim_matches(['\'', '"', '.', ' ']).to_lowercase();
     let goal = goal.to_lowercase();
@@ -496,7 +498,7 @@ fn offer(tool: &ToolInfo, examples: Vec<&Example>) -> ToolInfo {
         parameters.insert("properties".to_owned(), told.into());
     }
     let shown = examples.into_iter().filter_map(|one| {
-        // An example is told as the goal is.
+        // Present each example in the same form as the goal.
         let request = in_words(&one.request, |_| true);
         let mut parameters = one.parameters.clone()?;
         let told = told(tool, &Slots::parse(&one.request), &one.request);

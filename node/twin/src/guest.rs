@@ -1,8 +1,8 @@
 //! Goals of other nodes: what a twin does for a stranger, and what a stranger gets to see of it.
 //!
-//! Such a goal runs through the same executive and the same ethics gate as one of the node's user,
-//! but as a guest: it sees neither memories nor mood, leaves none behind, calls only the tools that
-//! are open to strangers and to the twin, and teaches nothing.
+//! Such a goal runs through the same executive and the same ethics gate as the user's own, but as a guest. It can
+//! neither read nor change memories or mood, calls only tools that are open to both strangers and the twin, and
+//! produces no lesson.
 
 use std::{
     collections::BTreeSet,
@@ -29,7 +29,7 @@ pub struct Guest {
     pub tools: BTreeSet<String>,
 }
 
-/// Counts a goal for as long as it lives.
+/// A guard that counts a goal as running until it is dropped.
 pub(crate) struct Running<'a>(&'a AtomicUsize);
 
 impl<'a> Running<'a> {
@@ -63,8 +63,8 @@ impl Mind {
         self.reach(twin_id, request, Some(guest), progress).await
     }
 
-    /// What secret `text` holds, in words, where it holds one: then no other node may see it.
-    /// Whether it is good to work on is for the gate of whoever works.
+    /// Describes the secret in `text`, if there is one; no other node may then see the text. Whether the text is
+    /// acceptable as work is left to the ethics gate of the node that does the work.
     ///
     /// # Errors
     /// [`TwinError::Ethics`].

@@ -10,17 +10,17 @@ use serde_json::json;
 
 use crate::{error::TwinError, mind::Mind};
 
-/// Where the orders are kept.
+/// The name of the document that stores the orders.
 const DOCUMENT: &str = "orders";
 
 /// A stop that is in force.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct Stopped {
-    /// The twin it is for; none where all are stopped.
+    /// The stopped twin; `None` if all are stopped.
     pub twin: Option<Did>,
     /// The node or twin that signed the order.
     pub by: Did,
-    /// Why, in its words.
+    /// The reason given in the order.
     pub reason: String,
 }
 
@@ -38,7 +38,7 @@ impl std::fmt::Display for Stopped {
 }
 
 impl Mind {
-    /// The orders that were kept.
+    /// Loads the stored orders.
     pub(crate) fn stored_orders(store: &pagi_store::Store) -> Result<Orders, TwinError> {
         Ok(match store.document(DOCUMENT)? {
             Some(value) => serde_json::from_value(value)
@@ -57,10 +57,10 @@ impl Mind {
             .clone()
     }
 
-    /// Obeys an order: it is in store, and in force, when this returns.
+    /// Applies an order. It is stored and in force when this returns.
     ///
     /// # Errors
-    /// [`TwinError::Order`] where it is not to be obeyed.
+    /// [`TwinError::Order`] if the order is rejected.
     pub async fn obey(
         &self,
         order: Verified<Order>,
@@ -82,8 +82,7 @@ impl Mind {
         self.keep(orders, audit).await
     }
 
-    /// Goes on in spite of every stop in force, by the word of the node's own user; gives how many
-    /// there were.
+    /// Overrides every stop in force, at the request of the node's own user. Returns how many there were.
     ///
     /// # Errors
     /// [`TwinError::Store`].
@@ -109,12 +108,12 @@ impl Mind {
             .orders
             .lock()
             .unwrap_or_else(PoisonError::into_inner) = orders;
-        // What waited for a word to go on is due.
+        // Wake the outbox: messages held back by a stop are now due.
         self.inner.outbox.notify_one();
         Ok(())
     }
 
-    /// Why the twin may do nothing now, if a stop is in force for it, or for the node without one.
+    /// The stop in force for the twin `did`, or for the whole node if `did` is `None`.
     #[must_use]
     pub fn stopped(&self, did: Option<&str>) -> Option<Stopped> {
         let did = did.and_then(|did| did.parse::<Did>().ok());
@@ -132,7 +131,7 @@ impl Mind {
         })
     }
 
-    /// Fails where the twin is stopped.
+    /// Fails if the twin is stopped.
     pub(crate) fn going(&self, twin: &TwinRecord) -> Result<(), TwinError> {
         self.stopped(Some(&twin.did))
             .map_or(Ok(()), |stop| Err(TwinError::Stopped(stop)))

@@ -1,8 +1,8 @@
-//! Private keys on disk: one for the node, one per twin, in a file of mode 0600 each: sealed with the
-//! key of a [`vault`] that a passphrase opens, or, where there is no vault, as their 32 bytes.
+//! Private keys on disk: one for the node and one per twin, each in a file of mode 0600. A key is sealed with the
+//! key of a passphrase-protected [`vault`], or stored as its raw 32 bytes if there is no vault.
 //!
-//! Where there is a vault, what is found unsealed is sealed at the next start, so an interrupted
-//! [`KeyStore::encrypt`] is completed; an interrupted [`KeyStore::decrypt`] is undone.
+//! If there is a vault, unsealed keys are sealed at the next start. So an interrupted [`KeyStore::encrypt`] is
+//! completed, and an interrupted [`KeyStore::decrypt`] is undone.
 
 mod backup;
 mod change;
@@ -29,7 +29,7 @@ const NODE: &str = "node";
 /// Why a key could not be made or read.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
-    /// The file system said no.
+    /// A file system operation failed.
     #[error("cannot use the key file {path}: {source}")]
     Io {
         /// The file.
@@ -51,7 +51,7 @@ pub enum KeyError {
         /// Its mode.
         mode: u32,
     },
-    /// The name cannot be a file's name.
+    /// The name is not a valid file name.
     #[error("`{0}` cannot name a key")]
     Name(String),
     /// The keys are under a passphrase, and none was given.
@@ -109,8 +109,7 @@ impl KeyStore {
         Self::open_with(dir, None)
     }
 
-    /// Opens `dir`; `passphrase` is needed where the keys in it are encrypted, and not looked at where
-    /// they are not.
+    /// Opens `dir`. `passphrase` is required if the keys are encrypted, and ignored otherwise.
     ///
     /// # Errors
     /// [`KeyError::Io`], [`KeyError::Locked`], [`KeyError::Vault`].
@@ -167,7 +166,7 @@ impl KeyStore {
         self.load_or_create(NODE)
     }
 
-    /// The identity of a new twin, made where it has none yet.
+    /// The identity of a new twin. Its key is created if it does not exist yet.
     ///
     /// # Errors
     /// [`KeyError`].
@@ -205,7 +204,7 @@ impl KeyStore {
             .map_err(|source| KeyError::Vault { path, source })
     }
 
-    /// A key as its file has it.
+    /// The file content for a key.
     fn file_of(&self, name: &str, seed: &[u8; 32]) -> Result<Zeroizing<Vec<u8>>, KeyError> {
         Ok(Zeroizing::new(match &self.vault {
             None => seed.to_vec(),
@@ -235,7 +234,7 @@ impl KeyStore {
         }
     }
 
-    /// Writes a key in the place of what is there.
+    /// Writes a key, replacing any existing one.
     fn replace(&self, name: &str, seed: &[u8; 32]) -> Result<(), KeyError> {
         put(&self.path(name), &self.file_of(name, seed)?)
     }
@@ -268,7 +267,7 @@ fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, KeyError> {
             });
         }
     }
-    // With room for all of it, so that no part of a key is left behind where the buffer was.
+    // Allocate the full size up front, so that no reallocation leaves key bytes behind in memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_SEALED_BYTES as usize + 1));
     file.take(MAX_SEALED_BYTES + 1)
         .read_to_end(&mut bytes)
@@ -300,8 +299,8 @@ fn write_temporary(path: &Path, bytes: &[u8]) -> Result<PathBuf, KeyError> {
     Ok(temporary)
 }
 
-/// Removes what interrupted writes left in `dir`: it may be a key as it is. What another process is about
-/// to put in place stays.
+/// Removes the temporary files of interrupted writes from `dir`: they may hold unencrypted keys. Files of another
+/// running process are kept.
 fn clear_temporary(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
@@ -322,7 +321,7 @@ fn clear_temporary(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Puts `bytes` at `path`, whole or not at all.
+/// Writes `bytes` to `path` atomically.
 fn put(path: &Path, bytes: &[u8]) -> Result<(), KeyError> {
     let temporary = write_temporary(path, bytes)?;
     fs::rename(&temporary, path).map_err(|source| KeyError::Io {

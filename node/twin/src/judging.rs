@@ -1,5 +1,5 @@
-//! The ethics gate for what reaches tools and models outside a goal: calls by the node's user, acts,
-//! inference by itself.
+//! The ethics gate for requests to tools and models outside a goal: the user's direct calls, actions and
+//! standalone inference.
 
 use pagi_api::now_text;
 use pagi_messages::EventType;
@@ -16,14 +16,14 @@ use crate::{
 const TAKE_PLAYBOOKS: [&str; 2] = ["hive_push", "swarm_sync_push_artifact"];
 const PLAYBOOK: &str = "updated_playbook";
 
-/// What `tool` is given without the playbook document in it, and each value of that document but its
-/// `[ethics]`; `None` where there is no such document.
+/// Splits a call's parameters into those without the playbook document, and each value of that document except its
+/// `[ethics]`. `None` if there is no such document.
 fn take_playbook(tool: &str, parameters: &Value) -> Option<(Value, Vec<Value>)> {
     if !TAKE_PLAYBOOKS.contains(&tool) {
         return None;
     }
     let mut rest = parameters.clone();
-    // The prototype wrapped what it pushed.
+    // The prototype wrapped its payload in an `artifact` object.
     let fields = match rest.get("artifact") {
         Some(Value::Object(_)) => rest.get_mut("artifact")?,
         _ => &mut rest,
@@ -78,8 +78,8 @@ impl Mind {
         self.judge_alone(twin_id, Subject::Goal(goal)).await
     }
 
-    /// Judges what a tool would be given. A whole playbook is read value by value, without its
-    /// `[ethics]`: that quotes what it forbids, and no revision takes it from a document.
+    /// Judges a tool's parameters. A whole playbook is judged value by value. Its `[ethics]` section is skipped:
+    /// it quotes what it forbids, and no revision takes it from a document.
     pub(crate) fn judge_parameters(
         &self,
         gate: &EthicsGate,
@@ -114,7 +114,7 @@ impl Mind {
         self.settle(twin_id, gate.judge(subject)).await
     }
 
-    /// Logs and audits what was refused.
+    /// Turns a refusal into an error, after logging and auditing it.
     async fn settle(&self, twin_id: Option<&str>, verdict: Verdict) -> Result<(), TwinError> {
         match verdict {
             Verdict::Allowed => Ok(()),

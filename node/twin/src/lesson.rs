@@ -21,7 +21,7 @@ use crate::{
     trace::Trace,
 };
 
-/// What `outcome` teaches, if anything. `household` are the twins of this node, who speak with one voice.
+/// What `outcome` teaches, if anything. `household` are the twins of this node, which share one vote.
 pub(crate) fn reflect_on(
     trace: &mut Trace,
     playbook: &Adopted,
@@ -53,7 +53,7 @@ pub(crate) fn reflect_on(
         reading: &reading,
     };
     let mut lesson = reflect(&finished, &playbook.state);
-    // One author has one voice, and so has a node: saying the same again would change nothing.
+    // Each author, and each node, has one vote: repeating it would change nothing.
     if let Ok(author) = trace.twin.did.parse::<Did>()
         && let Some(lesson) = &mut lesson
     {

@@ -173,8 +173,8 @@ const ASKING_WORDS: &[&str] = &[
     "percent",
 ];
 
-/// Whether words of this character's script are written without spaces between them, or with endings of the
-/// sentence attached, as in Korean.
+/// Whether this character's script is written without spaces between words, or with
+/// grammatical endings attached, as in Korean.
 fn is_unspaced(c: char) -> bool {
     matches!(c,
         // Thai and Lao, Burmese, Khmer, Japanese syllables, Chinese characters, Korean.
@@ -184,9 +184,8 @@ fn is_unspaced(c: char) -> bool {
 
 /// The stems of the meaningful words of `text`, in order, with repeats.
 ///
-/// Splits at Unicode word boundaries and inside `snake_case` and `camelCase`; drops numbers,
-/// function words and words that merely ask ("show", "check"). Scripts without spaces give each two characters that
-/// stand side by side, which is how search engines find words in them.
+/// Splits at Unicode word boundaries and inside `snake_case` and `camelCase`; drops numbers, function words and
+/// words that merely ask ("show", "check"). Scripts without spaces yield character bigrams, as in search engines.
 #[must_use]
 pub fn terms(text: &str) -> Vec<String> {
     let mut found = Vec::new();
@@ -228,7 +227,7 @@ fn spaced_terms(text: &str, found: &mut Vec<String>) {
     }
 }
 
-/// A word for each stem of `texts`, the shortest there is: what a person reads in place of the stem.
+/// Maps each stem in `texts` to its shortest word, for display in place of the stem.
 #[must_use]
 pub fn spoken<'a>(texts: impl IntoIterator<Item = &'a str>) -> BTreeMap<String, String> {
     let mut words: BTreeMap<String, String> = BTreeMap::new();
@@ -348,8 +347,8 @@ impl Bm25 {
             .sum()
     }
 
-    /// Which part of the query's weight (by idf) document `index` has, 0 to 1. A term no document has
-    /// says little about any of them: it weighs half of one that a single document has.
+    /// The fraction of the query's weight (by idf) that document `index` matches, 0 to 1. A term found in no
+    /// document says little about any of them, so it weighs half as much as a term found in exactly one.
     #[must_use]
     pub fn coverage(&self, index: usize, query: &BTreeSet<String>) -> f64 {
         let Some(counts) = self.documents.get(index) else {

@@ -9,15 +9,15 @@ use crate::{
     planner::{orders::asks_for_all, parts::only_asks},
 };
 
-/// Words that add nothing to a text: those with which it is given to be kept, and articles.
+/// Words that add no information: articles, and those that ask for a text to be remembered.
 const EMPTY: [&str; 18] = [
     "", "a", "an", "the", "that", "please", "can", "could", "you", "remember", "note", "noted",
     "memories", "save", "store", "don", "t", "forget",
 ];
-/// Words that make a statement of what else is a question's own words.
+/// Verbs that can turn the words of a question into a statement.
 const STATING: [&str; 7] = ["is", "are", "was", "were", "has", "have", "will"];
 
-/// Whether an entry tells something: neither an answer of the twin nor what it was only asked or ordered.
+/// Whether an entry states something: it is not an answer of the twin, nor a mere question or command.
 #[must_use]
 pub fn is_note(entry: &MemoryEntry) -> bool {
     match entry.kind {
@@ -28,7 +28,7 @@ pub fn is_note(entry: &MemoryEntry) -> bool {
     }
 }
 
-/// Whether an entry is worth looking for: a note, or an answer that found something by itself.
+/// Whether an entry is worth searching: a note, or an answer that does not just repeat notes.
 #[must_use]
 pub fn tells(entry: &MemoryEntry) -> bool {
     is_note(entry) || entry.kind == MemoryKind::Answer
@@ -58,8 +58,8 @@ pub fn recall(entries: Vec<MemoryEntry>, query: &str, limit: usize) -> Vec<(Memo
     once(found, query, limit)
 }
 
-/// Of what was `found` for `query`, at most `limit` entries, without those that say no more than others or than
-/// the query does.
+/// At most `limit` of the entries `found` for `query`, without those that add nothing to
+/// another entry or to the query.
 pub(crate) fn once(
     mut found: Vec<(MemoryEntry, f64)>,
     query: &str,
@@ -101,7 +101,7 @@ fn says_more(text: &str, asked: &BTreeSet<String>) -> bool {
     })
 }
 
-/// Whether `text` adds nothing to `other`, which it holds.
+/// Whether `text` contains `other` and adds nothing to it.
 fn repeats(text: &str, other: &str) -> bool {
     text.split_once(other).is_some_and(|(before, after)| {
         let mut rest = [before, after].into_iter().flat_map(words);
@@ -109,8 +109,8 @@ fn repeats(text: &str, other: &str) -> bool {
     })
 }
 
-/// Entries that fit `query`, best first, with their scores. Where the query has only function words,
-/// entries that contain it letter by letter.
+/// Entries that fit `query`, best first, with their scores. If the query has only function
+/// words, falls back to a substring search.
 #[must_use]
 pub fn search(entries: Vec<MemoryEntry>, query: &str, limit: usize) -> Vec<(MemoryEntry, f64)> {
     let terms = term_set(query);
@@ -130,7 +130,7 @@ pub fn search(entries: Vec<MemoryEntry>, query: &str, limit: usize) -> Vec<(Memo
             .filter_map(|(at, score)| Some((slots.get_mut(at)?.take()?, score)))
             .collect()
     };
-    // Equal fits: the newer first.
+    // On equal scores, the newer entry comes first.
     found.sort_by(|a, b| b.1.total_cmp(&a.1).then(b.0.seq.cmp(&a.0.seq)));
     found.truncate(limit);
     found

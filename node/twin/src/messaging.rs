@@ -1,11 +1,11 @@
 //! Private messages of twins (DIDComm v2.1): written, sealed and handed to the courier on one side,
 //! opened, judged and stored on the other.
 //!
-//! What is sent is authenticated encryption in an anonymous layer, unless its user chose another
-//! protection: the recipient, and nobody between, can read it and tell who wrote it. A message is in the outbox before it is first tried, so that a crash loses none, and
-//! is acknowledged by the other side only once it is stored there. It may so arrive more than once,
-//! and is taken in once: the store knows messages by sender and id. The sender of one that lay in a
-//! mailbox is written a receipt when it is picked up.
+//! By default a message uses authenticated encryption inside an anonymous layer: only the recipient can read it
+//! and tell who wrote it. The user may choose another protection. A message is stored in the outbox before the
+//! first attempt, so that a crash loses none, and the recipient acknowledges it only after storing it. It may
+//! therefore arrive more than once; the store deduplicates by sender and id. When a message is picked up from a
+//! mailbox, its sender gets a receipt.
 
 mod answers;
 mod contacts;
@@ -53,49 +53,49 @@ pub use self::{
 
 /// Longest packed message, bytes.
 pub const MAX_PACKED_BYTES: usize = 256 * 1024;
-/// Most messages an inbox is asked for at a time.
+/// Maximum number of messages returned by one inbox query.
 pub const MOST_MESSAGES: usize = 1_000;
-/// How long a message is tried, and valid: thirty days, in seconds.
+/// How long a message is valid and retried: thirty days, in seconds.
 const LIFE_S: u64 = 30 * 24 * 3600;
-/// The same for an answer that is given of itself: it is of no use later.
+/// How long an automatic reply is valid and retried, in seconds. It is of no use later.
 const ANSWER_LIFE_S: u64 = 60;
-/// Messages under way beyond which nothing is answered of itself but questions that are allowed, lest
-/// strangers fill the outbox. Receipts are not among them.
+/// Outbox size, in messages and not counting receipts, beyond which only allowed questions get an automatic reply.
+/// This keeps strangers from filling the outbox.
 const ANSWERED_UP_TO: usize = 100;
-/// How long a first try may take until the outbox makes the next, milliseconds.
+/// Time allowed for the first delivery attempt before the outbox retries, in milliseconds.
 const FIRST_TRY_MS: u64 = 30_000;
 /// Most recipients of one envelope that are looked at.
 const MAX_RECIPIENTS: usize = 32;
 
-/// Why an incoming message was not taken. The texts are for strangers: they say what is wrong and not
-/// which check found it.
+/// Why an incoming message was rejected. The texts are for strangers: they say what is wrong,
+/// but not which check found it.
 #[derive(Debug, thiserror::Error)]
 pub enum ReceiveError {
     /// It is longer than [`MAX_PACKED_BYTES`].
     #[error("the message is longer than {MAX_PACKED_BYTES} bytes")]
     TooLarge,
-    /// It is no message, or not one that can be believed.
+    /// It is malformed, or cannot be authenticated.
     #[error("the message cannot be accepted ({0})")]
     Malformed(Problem),
     /// Its sender is a `did:web` whose document cannot be fetched now.
     #[error("the DID document of the sender cannot be fetched; try again later")]
     Unresolved,
-    /// No twin of this node is meant.
+    /// It is not addressed to a twin of this node.
     #[error("no twin of this node is meant (`{0}`)")]
     UnknownRecipient(String),
-    /// It was taken before.
+    /// It was already received.
     #[error("the message was received before")]
     Replayed,
-    /// By this node's clock it is still to be written: one of two clocks is wrong, perhaps this one.
+    /// Its timestamp is in the future here: the sender's clock or this node's is wrong.
     #[error("the message is from a time still to come here; try again later")]
     Early,
     /// The ethics gate refused it.
     #[error("the message is refused: {0}")]
     Refused(String),
-    /// The sender, or everybody together, sends too much.
+    /// The rate limit for this sender, or for all senders together, is exceeded.
     #[error("too many messages; try again later")]
     TooMany,
-    /// The inbox is full of what was not read yet, or strangers brought as much as they may.
+    /// The inbox is full of unread messages, or the quota for strangers is used up.
     #[error("the recipient's inbox is full; try again later")]
     Full,
     /// The node itself failed.
@@ -104,7 +104,7 @@ pub enum ReceiveError {
 }
 
 impl ReceiveError {
-    /// Whether the same message may be taken at another time.
+    /// Whether the error is temporary, so that a retry may succeed.
     #[must_use]
     pub const fn is_passing(&self) -> bool {
         matches!(
@@ -127,7 +127,7 @@ impl Mind {
     /// # Errors
     /// [`TwinError::UnknownTwin`], [`TwinError::Invalid`] and [`TwinError::Message`] for what cannot
     /// be sent, [`TwinError::Stopped`], [`TwinError::Refused`] by the ethics gate,
-    /// [`TwinError::NotTaken`] where the other side refuses it for good.
+    /// [`TwinError::NotTaken`] if the recipient rejects it permanently.
     pub async fn send_message(
         &self,
         twin_id: &str,
@@ -140,7 +140,7 @@ impl Mind {
             .to_did
             .parse()
             .map_err(|error| TwinError::Invalid(format!("to_did: {error}")))?;
-        // A key that was given up reads nothing any more.
+        // A retired key can no longer decrypt, so use the recipient's current DID.
         let to = self.current_of(&to)?;
         let url = request.to_url.clone().filter(|url| !url.is_empty());
         if let Some(url) = &url {
@@ -185,7 +185,7 @@ impl Mind {
             .await?;
         let tried = self.attempt(outgoing).await?;
         if !matches!(tried, Tried::Delivered) {
-            // Its next turn may come before that of those that waited already.
+            // Wake the outbox: this retry may be due before those already queued.
             self.inner.outbox.notify_one();
         }
         let (status, reason) = match tried {
@@ -262,7 +262,7 @@ impl Mind {
             .unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Keeps a refusal of a message: audited, and an event.
+    /// Records a refused message in the audit log and as an event.
     async fn refused(
         &self,
         twin: &TwinRecord,
@@ -358,7 +358,7 @@ fn compose(
         let attachment = Attachment::by_cid(&cid.to_string(), &cid.hash().to_bytes());
         message.attachments.push(attachment);
     }
-    // What the other side could not read is not sent.
+    // Do not send what the recipient could not parse.
     Content::of(&message)?;
     Ok(message)
 }
@@ -399,7 +399,7 @@ fn text_of(message: &Message) -> String {
         .body
         .values()
         .for_each(|value| walk(value, &mut text));
-    // Names of content say nothing, and look like keys.
+    // Skip CIDs: they carry no text, and look like secret keys.
     for attachment in &message.attachments {
         for said in attachment.description.iter().chain(&attachment.filename) {
             text.push_str(said);

@@ -29,7 +29,7 @@ use crate::{
     ports::{Adopted, Collective, Courier, Reputation, Tools},
 };
 
-/// Research questions answered at the same time.
+/// Maximum number of research questions answered concurrently.
 const RESEARCHING_AT_ONCE: usize = 2;
 
 /// How a mind is set up.
@@ -63,44 +63,44 @@ pub(crate) struct Inner {
     pub(crate) config: MindConfig,
     /// The engine goals go to now.
     pub(crate) engine: RwLock<Engine>,
-    /// The gate compiled for the playbook head it was compiled for: a cache, nothing more.
+    /// Cache of the compiled ethics gate, with the playbook head it was compiled for.
     gate: Mutex<Option<(Cid, Arc<EthicsGate>)>>,
     /// Held from reading a twin's state to writing it back, so that no patch is lost.
     pub(crate) patching: tokio::sync::Mutex<()>,
     /// How many goals of the user run now.
     pub(crate) running: AtomicUsize,
-    /// How many messages are taken from whom.
+    /// Rate limits for incoming messages, by sender.
     pub(crate) throttle: Mutex<Throttle>,
-    /// Asked how far a DID is believed.
+    /// The source of reputation scores for DIDs.
     pub(crate) reputation: OnceLock<Arc<dyn Reputation>>,
-    /// Research questions answered at the same time.
+    /// Limits how many research questions are answered concurrently.
     pub(crate) researching: tokio::sync::Semaphore,
-    /// The orders to stop and to go on.
+    /// The stop and resume orders.
     pub(crate) orders: Mutex<Orders>,
-    /// Told when a message is to be sent before the next one that waits.
+    /// Notified when a message is due before the next queued one.
     pub(crate) outbox: tokio::sync::Notify,
-    /// Held while a call is asked about or answered.
+    /// Held while an approval is created or decided.
     pub(crate) approving: tokio::sync::Mutex<()>,
-    /// Notified when a call that waited is settled.
+    /// Notified when a pending approval is settled.
     pub(crate) settled: tokio::sync::Notify,
     /// The ids of twins whose goals the user stops.
     pub(crate) stops: tokio::sync::broadcast::Sender<String>,
-    /// Held while the day's usage is added to.
+    /// Held while the day's usage is updated.
     pub(crate) counting: tokio::sync::Mutex<()>,
     /// When an MCP client last read messages or content.
     pub(crate) client_read_at: Mutex<Option<std::time::Instant>>,
     /// Answers to questions of MCP servers, by approval id.
     pub(crate) answers: tokio::sync::broadcast::Sender<(u64, Option<Value>)>,
-    /// The notes of the twins, as far as they were searched by meaning.
+    /// The twins' note indexes for search by meaning, built on demand.
     pub(crate) notes: AllNotes,
-    /// What the tools' requests and descriptions mean.
+    /// Embeddings of the tools' example requests and descriptions.
     pub(crate) requests: Requests,
-    /// What was learned of feelings.
+    /// The cached classifier of feelings.
     pub(crate) feelings: Feelings,
 }
 
 impl Mind {
-    /// A mind over its parts.
+    /// Creates a mind from its parts.
     ///
     /// # Errors
     /// [`TwinError::Ethics`] where the node's own rules cannot be compiled.
@@ -148,7 +148,7 @@ impl Mind {
         Ok(mind)
     }
 
-    /// Says whom to ask how far a DID is believed. Until then nobody is; the first one named counts.
+    /// Sets the source of reputation scores. Until then no DID is trusted. Only the first call has an effect.
     pub fn believes(&self, reputation: Arc<dyn Reputation>) {
         let _ = self.inner.reputation.set(reputation);
     }
@@ -232,7 +232,7 @@ pub(crate) fn known_cases(adopted: &Adopted) -> Vec<KnownCase> {
         .collect()
 }
 
-/// An event of now with a fresh id.
+/// An event with the current time and a fresh id.
 #[must_use]
 pub fn event_now(kind: EventType, source: &str, payload: Value) -> Event {
     Event::new(

@@ -1,4 +1,4 @@
-//! Finding what a twin was told by what it means, where a model for that is installed.
+//! Searches a twin's notes by meaning, if an embedding model is installed.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,30 +7,30 @@ use pagi_store::{MemoryEntry, MemoryKind};
 
 use crate::{error::TwinError, fits::number, lexical::term_set, memory, mind::Mind, planner};
 
-/// Of the notes that were there before the model, so many are read before a search; the rest in the background.
+/// Number of backlog notes (older than the index) embedded before a search. The rest follow in the background.
 const READ_FIRST: usize = 32;
-/// Of those that came since, a search waits for so many: a note that was just told must be found.
+/// Maximum number of new notes that a search waits to have embedded. A note that was just added must be found.
 const MAX_AWAITED: usize = 2_000;
-/// So many are read at a time in the background.
+/// Number of notes per batch when embedding in the background.
 const READ_AT_ONCE: usize = 64;
-/// A text that fits less has nothing to do with what is looked for.
+/// Minimum score for a note to count as a match.
 const FITS: f32 = 0.25;
 
 /// The notes of the twins whose memory was searched.
 pub(crate) type AllNotes = tokio::sync::Mutex<BTreeMap<String, Notes>>;
 
-/// What is known of one twin's notes.
+/// The search index of one twin's notes.
 pub(crate) struct Notes {
-    /// The model that read them.
+    /// The model that embedded them.
     model: String,
     index: TextIndex,
     /// The number of the newest entry that was looked at.
     newest: u64,
     /// The number of the newest entry when the index was made.
     backlog_end: u64,
-    /// A task reads them in the background.
+    /// A background task is embedding them.
     is_being_read: bool,
-    /// Notes that the model has not read yet, newest first.
+    /// Notes that are not embedded yet, newest first.
     unread: VecDeque<(u64, String)>,
     kept: Kept,
 }
@@ -61,11 +61,11 @@ impl Notes {
         Ok(notes)
     }
 
-    /// Takes in what was remembered since.
+    /// Indexes the memory entries added since the last call.
     fn look(&mut self, mind: &Mind, twin_id: &str) -> Result<(), TwinError> {
         for entry in mind.store().memories_after(twin_id, self.newest)? {
             self.newest = entry.seq;
-            // What was only asked or ordered is no knowledge.
+            // Mere questions and commands contain no facts.
             let tells = entry.kind != MemoryKind::Goal || planner::states(&entry.content);
             if memory::is_note(&entry) && tells {
                 self.index.add(entry.seq, words(&entry.content));
@@ -75,9 +75,9 @@ impl Notes {
         Ok(())
     }
 
-    /// Reads up to `most` notes for what they mean.
+    /// Embeds up to `most` notes.
     async fn read(&mut self, mind: &Mind, most: usize) -> Result<(), TwinError> {
-        // They stay unread until they are read: a goal that waits here may be stopped.
+        // Notes stay queued until they are embedded, because a goal that waits here may be cancelled.
         let next: Vec<(u64, String)> = self.unread.iter().take(most).cloned().collect();
         if next.is_empty() {
             return Ok(());
@@ -95,16 +95,16 @@ impl Notes {
     }
 }
 
-/// The words of a text, as numbers.
+/// The hashes of a text's words.
 fn words(text: &str) -> Vec<u64> {
     term_set(text).into_iter().map(number).collect()
 }
 
 impl Mind {
-    /// The notes of a twin that fit `query`, best first, with how well; `None` where no model can tell.
+    /// The notes of a twin that fit `query`, best first, with their scores; `None` without an embedding model.
     ///
     /// # Errors
-    /// Those of the store. A model that fails is logged, and counts as none.
+    /// Store errors. A model failure is logged and treated as having no model.
     pub(crate) async fn notes_like(
         &self,
         twin_id: &str,
@@ -133,7 +133,7 @@ impl Mind {
         drop(all);
         let mut entries = Vec::new();
         for found in found.into_iter().filter(|found| found.score >= FITS) {
-            // Old ones make room for new ones.
+            // The entry may have been evicted to make room for newer ones.
             if let Some(entry) = self.store().memory(twin_id, found.number)? {
                 entries.push((entry, f64::from(found.score)));
             }
@@ -141,7 +141,7 @@ impl Mind {
         Ok(Some(entries))
     }
 
-    /// A twin's notes as `model` reads them, up to the newest. What is unread is read in the background.
+    /// A twin's up-to-date note index for `model`. Missing embeddings are computed in the background.
     fn notes_of<'a>(
         &self,
         all: &'a mut BTreeMap<String, Notes>,
@@ -160,7 +160,7 @@ impl Mind {
         Ok(notes)
     }
 
-    /// Has a twin's new notes read in the background, where a model can.
+    /// Embeds a twin's new notes in the background, if a model is installed.
     pub(crate) fn read_notes_soon(&self, twin_id: &str) {
         let Some(model) = self.models().name_for_notes() else {
             return;
@@ -174,7 +174,7 @@ impl Mind {
         });
     }
 
-    /// Reads the notes that no search has waited for.
+    /// Embeds the notes that no search has waited for.
     async fn read_rest(self, twin_id: String) {
         loop {
             let mut all = self.inner.notes.lock().await;

@@ -1,4 +1,4 @@
-//! The way of a call to its tool: the ethics gate, the user's rules, and the user's word where one is needed.
+//! The checks before a tool call: the ethics gate, the user's rules, and the user's approval if needed.
 
 use std::time::Instant;
 
@@ -21,7 +21,7 @@ use crate::{
     trace::Trace,
 };
 
-/// The node cannot see a client's conversation end, so it takes one to last this long.
+/// How long an MCP client's conversation is assumed to last, since the node cannot see it end.
 const CLIENT_MEMORY: std::time::Duration = std::time::Duration::from_secs(3600);
 const SEND: &str = "didcomm_send_message";
 const INBOX: &str = "didcomm_get_inbox";
@@ -95,7 +95,7 @@ impl Mind {
         )
     }
 
-    /// Notes that an MCP client calls `tool`, and says whether one has lately read what strangers wrote.
+    /// Records that an MCP client calls `tool`. Returns whether a client recently read text from strangers.
     fn client_has_read(&self, tool: &str) -> bool {
         let mut read_at = self
             .inner
@@ -126,7 +126,7 @@ impl Mind {
             .map_err(|failure| TwinError::Invalid(failure.message))
     }
 
-    /// Carries out a decision: a call that needs the user's word is kept for it.
+    /// Enforces a decision. A call that needs approval is stored for the user.
     async fn enforce(
         &self,
         call: Approval,
@@ -156,7 +156,7 @@ impl Mind {
     /// Decides whether an MCP client may make a call as a twin.
     ///
     /// # Errors
-    /// [`TwinError::Unethical`], and those of the store.
+    /// [`TwinError::Unethical`], and store errors.
     pub async fn request_call(
         &self,
         twin_id: &str,
@@ -178,7 +178,7 @@ impl Mind {
         tool: &str,
         parameters: &Value,
     ) -> Result<Clearance, TwinError> {
-        // An order to stop holds for what is under way as well.
+        // A stop order also applies to goals that are already running.
         if let Some(stop) = self.stopped(Some(&trace.twin.did)) {
             return Ok(Err(denied(stop.to_string())));
         }
@@ -199,7 +199,7 @@ impl Mind {
                 && planner::orders_call(&trace.goal, tool, parameters)
                 || is_ordered_reply(trace, &call)
                 || tool == SCHEDULE_GOAL && trace.ordered_schedule.as_ref() == Some(parameters);
-            // One order is one call, and none while nobody watches.
+            // An order in a goal authorises one call only, and none in an unattended run.
             wanted.is_ordered &= trace.origin == Origin::User && !trace.has_called(tool);
         }
         // A visitor's words are outside text, so that neither the mode `auto` nor "remember" acts on them.
@@ -208,7 +208,7 @@ impl Mind {
             .await
     }
 
-    /// A name that a model made up could hold the user's words, so only real ones are traced.
+    /// A tool name that a model made up could contain the user's words, so only real names are traced.
     fn span_name(&self, tool: &str, parameters: &Value) -> String {
         let facts = self.inner.tools.facts(tool, parameters);
         format!(
@@ -252,7 +252,7 @@ impl Mind {
                 let answered = self.attend(trace, &approval).await;
                 trace.awaited = None;
                 if let Some(result) = answered {
-                    // The answer to the approval has logged it.
+                    // The call was already logged when the approval was decided.
                     trace.tool_step(tool, parameters, &result, start);
                     return Ok(result);
                 }
@@ -296,7 +296,7 @@ impl Mind {
         })
     }
 
-    /// Keeps a call that the goal may mean for the user to decide on; `None` if a rule allows it.
+    /// Holds a call that was only guessed from the goal for the user's approval; `None` if a rule allows it.
     pub(crate) async fn hold_guess(
         &self,
         trace: &mut Trace,

@@ -21,13 +21,13 @@ pub trait Tools: Send + Sync {
     /// Tools `twin_id` may call, by name.
     async fn catalog(&self, twin_id: &str) -> Vec<ToolInfo>;
 
-    /// Tools `twin_id` could call if its user allowed them. What the user took from it is none of them.
+    /// Tools `twin_id` could call if its user allowed them, except those that the user revoked.
     async fn withheld(&self, twin_id: &str) -> Vec<ToolInfo> {
         let _ = twin_id;
         Vec::new()
     }
 
-    /// Calls a tool as `twin_id`: checks the grant and the schema, runs it within its time.
+    /// Calls a tool as `twin_id`: checks the grant and the schema, and runs it with its timeout.
     ///
     /// # Errors
     /// [`CallFailure`], of kind `denied`, `unknown`, `invalid_parameters`, `timeout`, …
@@ -49,7 +49,7 @@ pub trait Tools: Send + Sync {
     /// Whether a call of this tool sends its parameters off the node.
     fn leaves_node(&self, name: &str) -> bool;
 
-    /// When and what, if `goal` is an order for later.
+    /// Splits `goal` into when and what, if it asks for something to be done later.
     fn split_for_later(&self, _goal: &str) -> Option<(String, String)> {
         None
     }
@@ -64,14 +64,14 @@ pub trait Tools: Send + Sync {
         Vec::new()
     }
 
-    /// What decides whether a call needs the user's word; `None` for an unknown tool.
+    /// The facts that decide whether a call needs approval; `None` for an unknown tool.
     fn facts(&self, name: &str, parameters: &Value) -> Option<CallFacts>;
 }
 
-/// What decides whether a call needs the user's word.
+/// The facts that decide whether a call needs approval.
 #[derive(Clone, Debug)]
 pub struct CallFacts {
-    /// The tool's registered name, also where it was called by another.
+    /// The tool's registered name, even if it was called by an alias.
     pub tool: String,
     /// What it does.
     pub risk: Risk,
@@ -118,7 +118,7 @@ pub trait Collective: Send + Sync {
     /// Hands a signed refinement to the swarm; returns its CID once it is stored durably here.
     ///
     /// # Errors
-    /// [`PublishError`], and then the artifact is nowhere.
+    /// [`PublishError`]; the artifact is then neither stored nor sent.
     async fn publish(&self, artifact: Verified<Artifact>) -> Result<Cid, PublishError>;
 
     /// The Master Orchestrator whose orders count here, where one is in office.
@@ -126,7 +126,7 @@ pub trait Collective: Send + Sync {
         None
     }
 
-    /// A goal of the node's user ended; what is tried on a part of the swarm is judged by that.
+    /// Reports that a goal of the node's user ended. Canary trials are judged by these reports.
     fn goal_ended(&self, reached: bool) {
         let _ = reached;
     }
@@ -134,11 +134,11 @@ pub trait Collective: Send + Sync {
 
 /// What is known of others' reputation.
 pub trait Reputation: Send + Sync {
-    /// How far `did` is believed here, from 0 (a stranger) to 1.
+    /// How far this node trusts `did`, from 0 (a stranger) to 1.
     fn of(&self, did: &Did) -> f64;
 }
 
-/// The way to other nodes, for packed messages.
+/// Transports packed messages to other nodes.
 #[async_trait]
 pub trait Courier: Send + Sync {
     /// Whether messages may be posted to `url`, judged by its text alone.
@@ -147,9 +147,8 @@ pub trait Courier: Send + Sync {
     /// Why not.
     fn check(&self, url: &str) -> Result<(), String>;
 
-    /// Brings a packed message to the node where the twin `to` lives, or posts it to `url`; where the
-    /// twin is away, to its mailboxes. Returns once the other side has it in store, be it from an earlier
-    /// try.
+    /// Delivers a packed message to the node of the twin `to`, or posts it to `url`. If the twin is offline,
+    /// delivers to its mailboxes. Returns once the other side has stored it, possibly from an earlier attempt.
     ///
     /// # Errors
     /// [`DeliveryError`].
@@ -160,8 +159,8 @@ pub trait Courier: Send + Sync {
         packed: &str,
     ) -> Result<Delivered, DeliveryError>;
 
-    /// Brings a packed message to `to` where it is known already how: nobody is asked about `to`, for that
-    /// would tell others who writes to whom.
+    /// Delivers a packed message to `to` only if a route is already known. No lookup is made, because that would
+    /// reveal who writes to whom.
     ///
     /// # Errors
     /// [`DeliveryError`].
@@ -195,7 +194,7 @@ pub trait Courier: Send + Sync {
 pub enum Freshness {
     /// It is fetched now.
     Now,
-    /// The outcome of a recent request will do.
+    /// A recently cached result is acceptable.
     Recent,
 }
 
@@ -208,7 +207,7 @@ pub enum Delivered {
     Held {
         /// A node that has it.
         by: Did,
-        /// Whether it lies in as many mailboxes as it should, for a node may be lost.
+        /// Whether enough mailboxes hold a copy, since a node may be lost.
         everywhere: bool,
     },
 }
@@ -219,7 +218,7 @@ pub enum DeliveryError {
     /// The other side cannot be reached, or cannot take it now.
     #[error("{0}")]
     Later(String),
-    /// The other side does not take it, now or ever.
+    /// The other side rejects it permanently.
     #[error("{0}")]
     Never(String),
 }

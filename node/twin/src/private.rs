@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 /// Tools whose parameters and results hold private texts.
 const PRIVATE: [&str; 2] = ["didcomm_send_message", "didcomm_get_inbox"];
-/// Their members that may be shown.
+/// The fields of those parameters and results that may be logged.
 const SHOWN: [&str; 14] = [
     "twin_id",
     "from_twin_id",

@@ -1,8 +1,8 @@
 //! Reflection: what a finished goal teaches the swarm, as a small delta. Pure.
 //!
-//! Goals are private, so a lesson never carries a goal's text. A case holds stemmed keywords only, and
-//! of those only words that everybody has: of the tools, of the playbook, or built in as common. A word
-//! nobody knows may be somebody's name, however it is written. Parameters travel as slots, not values.
+//! Goals are private, so a lesson never carries a goal's text. A case holds only stemmed keywords, and only public
+//! ones: words of the tools, of the playbook, or of the built-in common list. An unknown word may be somebody's
+//! name, however it is written. Parameters are shared as slots, not values.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -41,7 +41,7 @@ pub struct Finished<'a> {
     pub teaches: bool,
     /// Words of the tool catalogue and the playbook, which are never private.
     pub vocabulary: &'a BTreeSet<String>,
-    /// A word for each stem that everybody has; see [`crate::planner::spoken_words`].
+    /// A readable word for each public stem; see [`crate::planner::spoken_words`].
     pub spoken: &'a BTreeMap<String, String>,
     /// Tools that change nothing: only their calls make a case, for a followed case must not act.
     pub reading: &'a BTreeSet<String>,
@@ -56,16 +56,15 @@ pub struct Lesson {
     pub delta: Delta,
 }
 
-/// A case is confirmed so often before further successes add nothing.
+/// Number of confirmations of a case after which further successes are not reported.
 const ENOUGH_CONFIRMATIONS: u64 = 3;
-/// A tool's faults are counted so often before further ones add nothing.
+/// Number of faults of a tool after which further ones are not reported.
 const ENOUGH_FAULTS: u64 = 5;
 /// The longest keyword that may be shared.
 const LONGEST_TERM: usize = 24;
-/// At most so many keywords make a case.
+/// Maximum number of keywords in a case.
 const MOST_TERMS: usize = 12;
-/// The failure that a tool puts into its own words, as for `1 / 0`: it says something about this goal
-/// alone.
+/// The kind of failure that a tool reports itself, as for `1 / 0`. It says something about this goal only.
 const OWN_WORDS: &str = "failed";
 /// Failures that say something about the tool, not about this node or this goal.
 const TOOL_FAULTS: [&str; 9] = [
@@ -148,8 +147,8 @@ pub fn reflect(finished: &Finished<'_>, known: &State) -> Option<Lesson> {
     })
 }
 
-/// The calls in which a tool was away or broken, with the kind of failure: nothing can be said of the
-/// plan then.
+/// The tools that were unreachable or broken, with the kind of failure. Such a failure says
+/// nothing about the plan.
 fn tool_faults(calls: &[Call]) -> BTreeMap<&str, &str> {
     calls
         .iter()
@@ -186,7 +185,7 @@ fn success(finished: &Finished<'_>, known: &State, delta: &mut Delta, notes: &mu
         !steps.is_empty()
             && steps
                 .iter()
-                // Others were told other things: to look there is no way for them.
+                // Other twins have other memories, so a memory lookup is no lesson for them.
                 .all(|step| finished.reading.contains(&step.tool) && step.tool != RECALL)
     };
     let Some(steps) = steps.filter(|steps| reads(steps) && !terms.is_empty()) else {
@@ -195,7 +194,7 @@ fn success(finished: &Finished<'_>, known: &State, delta: &mut Delta, notes: &mu
     let spared = finished.calls.len() - finished.judged.contributed.len();
     let case = Case::new(terms, steps);
     if known.barred_by(&case.id).is_some() {
-        // A person took it back: only a person brings it back.
+        // A person revoked this case, so only a person can restore it.
         return;
     }
     let tools: Vec<&str> = case.steps.iter().map(|step| step.tool.as_str()).collect();

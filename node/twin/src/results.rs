@@ -1,4 +1,4 @@
-//! The results of tools as a model is shown them: a page at a time, with a way to read on. Pure.
+//! Tool results as a model sees them: one page at a time, with a tool to read more. Pure.
 
 use std::ops::Range;
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::planner::ToolInfo;
 
-/// The tool with which a model reads on.
+/// The tool that a model calls to read more of a result.
 pub(crate) const READ_MORE: &str = "read_more";
 /// The longest part of a result that a model is shown at once, bytes.
 const PAGE_BYTES: usize = 16 * 1024;
@@ -68,7 +68,7 @@ impl Results {
         self.pages.push(page);
     }
 
-    /// Holds the results in `messages` to `room` bytes in all, shortening the oldest first.
+    /// Limits the results in `messages` to `room` bytes in total, truncating the oldest first.
     pub(crate) fn fit(&mut self, messages: &mut [Value], room: usize) {
         let mut pages = std::mem::take(&mut self.pages);
         let all: usize = pages.iter().map(|page| page.bytes.len()).sum();

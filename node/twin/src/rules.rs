@@ -1,4 +1,4 @@
-//! The user's standing answers, and the decision whether a call needs a new one.
+//! The user's standing rules for tool calls, and the decision whether a call needs approval.
 
 use pagi_api::approvals::{Approval, ToolRule};
 use pagi_store::Batch;
@@ -7,10 +7,10 @@ use wildmatch::WildMatch;
 
 use crate::{Mind, Mode, TwinError, fits::number, ports::Risk};
 
-/// The documents that hold the rules, by their ids.
+/// Name prefix of the documents that store the rules, by id.
 const RULES: &str = "tool_rules/";
 
-/// A call, as far as it matters for whether it may be made.
+/// The properties of a call that decide whether it is permitted.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
     pub(crate) risk: Risk,
@@ -61,7 +61,7 @@ fn arguments_match(rule: &ToolRule, parameters: &Value) -> bool {
         let text = value
             .as_str()
             .map_or_else(|| value.to_string(), str::to_owned);
-        // A path with `..` can lead anywhere, so it is taken the careful way.
+        // A path with `..` can lead anywhere, so it matches rules that deny and never rules that allow.
         if text.split('/').any(|part| part == "..") {
             return !rule.allowed;
         }
@@ -101,7 +101,7 @@ impl Mind {
             .collect())
     }
 
-    /// What the rules say of a call. One that denies wins.
+    /// Whether the matching rules allow a call. A rule that denies wins.
     pub(crate) fn tool_rule(&self, call: &Approval) -> Result<Option<bool>, TwinError> {
         let matches = |rule: &ToolRule| {
             WildMatch::new(&rule.tool).matches(&call.tool)
@@ -122,7 +122,7 @@ impl Mind {
     /// Stores a rule.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Store errors.
     pub async fn add_rule(&self, mut rule: ToolRule) -> Result<ToolRule, TwinError> {
         self.store()
             .write(with_rule(Batch::new(), &mut rule))
@@ -133,7 +133,7 @@ impl Mind {
     /// Removes the rules with this id or tool pattern, and returns them.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Store errors.
     pub async fn forget_rules(&self, which: &str) -> Result<Vec<ToolRule>, TwinError> {
         let (names, rules): (Vec<_>, _) = self
             .rules()?

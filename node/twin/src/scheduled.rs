@@ -1,4 +1,4 @@
-//! Goals for later: how they become schedules, and how they run when nobody watches.
+//! Goals for later: how they become schedules, and how they run unattended.
 
 use pagi_api::{
     approvals::{ApprovalState, Origin},
@@ -19,7 +19,7 @@ use crate::{
     trace::Trace,
 };
 
-/// Whether the goal wants to hear only of a reading beyond a limit, and there was none.
+/// Whether the goal asks for a report only if a reading crosses a limit, and none did.
 fn is_quiet(done: &Interaction) -> bool {
     let Some(condition) = planner::reports_only_if(&done.goal) else {
         return false;
@@ -81,7 +81,7 @@ impl Mind {
         self.judge_goal(Some(&spec.twin_id), &spec.goal).await
     }
 
-    /// Runs a schedule's goal. It leaves no memories and teaches nothing, since it comes again and again.
+    /// Runs a schedule's goal. Since it recurs, it leaves no memories and produces no lesson.
     pub async fn run_scheduled(
         &self,
         spec: &NewSchedule,
@@ -108,7 +108,7 @@ impl Mind {
         }
     }
 
-    /// How the calls ended that a run left waiting; `None` while one has not.
+    /// The outcome of the calls that a run left pending; `None` while any is unfinished.
     #[must_use]
     pub fn answered(&self, approvals: &[u64], max_chars: usize) -> Option<(RunStatus, String)> {
         let (mut status, mut lines) = (RunStatus::Completed, Vec::new());

@@ -16,19 +16,20 @@ use crate::{
 
 /// The tool with which a model finds the others.
 pub(crate) const SEARCH: &str = "search_tools";
-/// A search finds so many tools, and so many of a list come with their descriptions.
+/// Number of top-ranked tools that are offered with full descriptions. A search returns a multiple of it.
 pub(crate) const FOUND: usize = 3;
-/// Room for all tools, in estimated tokens, which are too many: it comes to under 2,000 real ones.
+/// Budget for all offered tools, in estimated tokens. The estimate is high: this is under 2,000 real tokens.
 const BUDGET: usize = 2_100;
-/// No tool takes more of it.
+/// Maximum size of one shortened tool, in estimated tokens.
 const LARGEST: usize = 300;
-/// So many of a list come with their required parameters at least.
+/// Number of top-ranked tools that are offered with at least their required parameters.
 const READY: usize = 6;
 /// Room for the names of tools that are not offered, bytes.
 const INDEX_BYTES: usize = 2_800;
-/// What the best match in words counts, where the same meaning counts 1.
+/// Score of the best keyword match, relative to 1 for identical meaning.
 const WORDS: f64 = 0.2;
-/// What a tool gains from the best one of its server: a goal often names the subject but not the operation.
+/// Fraction of the best score on its server that a tool gains: a goal often names the subject
+/// but not the operation.
 const SIBLING: f64 = 0.5;
 
 static SENTENCE_END: LazyLock<Regex> = LazyLock::new(|| pattern(r"\.\s|\n\s*\n"));
@@ -36,7 +37,7 @@ static SENTENCE_END: LazyLock<Regex> = LazyLock::new(|| pattern(r"\.\s|\n\s*\n")
 static FILE_NAME: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"[\w/-]*\w\w\.([a-z]\w{1,4})\b(/\S*)?"));
 
-/// `goal` with the kinds of its addresses and file names in their place, as descriptions speak of them.
+/// `goal` with addresses and file names replaced by their kinds, which is how tool descriptions refer to them.
 pub(crate) fn plain(goal: &str) -> String {
     let kind = |found: &regex::Captures<'_>| match &found[1] {
         ending if found.get(2).is_some() || ["com", "org", "net"].contains(&ending) => {
@@ -53,7 +54,8 @@ fn server(tool: &ToolInfo) -> Option<&str> {
     Some(tool.name.split_once("__")?.0)
 }
 
-/// `tools`, the best for `goal` first. `likeness` is how close each is in meaning, or empty without a model for that.
+/// `tools`, the best for `goal` first. `likeness` is each tool's similarity in meaning, or
+/// empty without an embedding model.
 pub(crate) fn rank<'a>(goal: &str, tools: &'a [ToolInfo], likeness: &[f32]) -> Vec<&'a ToolInfo> {
     let parameters: Vec<String> = tools
         .iter()
@@ -96,7 +98,8 @@ pub(crate) fn rank<'a>(goal: &str, tools: &'a [ToolInfo], likeness: &[f32]) -> V
 
 /// The tools to offer: all in full if they fit, else the first of `ranked` in less and less detail, and [`SEARCH`].
 ///
-/// A ranking by words alone misses too often, so unless it is `by_meaning` the search names the other tools.
+/// A ranking by words alone misses too often, so unless `by_meaning` is set, the search tool's
+/// description lists the other tools.
 pub(crate) fn shortlist(ranked: &[&ToolInfo], by_meaning: bool) -> Vec<ToolInfo> {
     let cost = |tools: &[ToolInfo]| tools.iter().map(offered_tokens).sum::<usize>();
     let mut shown: Vec<ToolInfo> = ranked.iter().map(|tool| (*tool).clone()).collect();
@@ -140,7 +143,7 @@ pub(crate) fn shortlist(ranked: &[&ToolInfo], by_meaning: bool) -> Vec<ToolInfo>
         }
         shown.push(search);
     }
-    // The same order each time lets a server keep what it has read.
+    // A stable order lets the server reuse its prompt cache.
     shown.sort_by(|a, b| a.name.cmp(&b.name));
     shown
 }
@@ -152,7 +155,7 @@ enum Detail {
     Named,
     /// With a line of description, and the types of required parameters.
     Required,
-    /// With the types of all.
+    /// With the types of all parameters.
     Typed,
     /// With descriptions.
     Described,

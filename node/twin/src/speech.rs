@@ -6,7 +6,7 @@ use pagi_policy::{EthicsGate, Refusal, Subject, Verdict};
 
 use crate::trace::Trace;
 
-/// So much of the text before a sentence is judged with it, bytes.
+/// How much of the preceding text is judged together with a sentence, in bytes.
 const WINDOW: usize = 4 * 1024;
 
 /// One turn's text on its way to the watcher.

@@ -23,18 +23,18 @@ use crate::{
 /// What a twin says of itself.
 const ABOUT: &str = " You live on the user's own computer. You keep notes, calculate, tell the time, look after the \
     computer, and write to other agents.";
-/// Without it a small model takes a bad day for its own, or for a good one.
+/// Prompt for a user who feels bad. Without it, a small model takes the bad day for its own, or for a good one.
 const CONSOLE: &str =
     "\nThe user feels bad. Say that you are sorry to hear it, and ask what happened.";
 /// The longest answer, tokens.
 const LONGEST: u32 = 400;
-/// So many of the last questions and their answers are told again.
+/// Number of recent question-and-answer pairs repeated in the prompt.
 const EXCHANGES: usize = 2;
-/// Longer ones are not: a small model takes seconds to read them, bytes.
+/// Longest question-and-answer pair repeated in the prompt, in bytes. A small model takes seconds to read more.
 const MAX_EXCHANGE_BYTES: usize = 800;
-/// At most so many notes are told with a goal.
+/// Maximum number of notes in the prompt for a goal.
 const NOTES: usize = 2;
-/// A longer note, name or role is left out of the prompt, bytes.
+/// Longest note, name or role included in the prompt, in bytes.
 const MAX_NOTE_BYTES: usize = 300;
 
 fn unanswered(output: String) -> Outcome {
@@ -91,7 +91,7 @@ impl Mind {
             "You are {}, a helpful assistant who knows a lot. Answer in one or two short sentences.",
             said("name").unwrap_or("pagi")
         );
-        // Told only where it is asked about: a small model speaks of nothing else then.
+        // Included only if the user asks about the twin: with it, a small model talks of nothing else.
         let lower = goal.to_lowercase();
         let mut words = lower.split(|c: char| !c.is_alphabetic());
         if words.any(|word| word == "you") && !is_personal(goal) {
@@ -101,7 +101,7 @@ impl Mind {
         if let Some(role) = said("role").or(said("note").filter(|_| is_own)) {
             system.push_str(&format!("\nYour role: {role}"));
         }
-        // What changes comes last, so that the model need not read the rest again.
+        // The parts that change come last, so that the rest stays in the model's prompt cache.
         system.push_str(&format!(
             "\n{}",
             date_line(&ZonedDateTime::now(), time_zone().as_deref())
@@ -119,8 +119,8 @@ impl Mind {
         Ok(system.trim_end().to_owned())
     }
 
-    /// The notes that bear on a goal about the user, to stand before it. A small model follows whatever it reads, so
-    /// other goals get none.
+    /// The notes relevant to a goal about the user, to be put before it. A small model follows whatever it reads,
+    /// so other goals get none.
     async fn notes_for(
         &self,
         trace: &Trace,

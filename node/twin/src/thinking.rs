@@ -1,4 +1,4 @@
-//! Context, plan and inference by themselves, as the control API asks for them.
+//! Context building, planning and inference as standalone operations for the control API.
 
 use pagi_api::goal::{
     BuildContext, BuiltContext, InferRequest, InferResponse, Plan, PlanRequest, SuggestedCall,
@@ -24,13 +24,13 @@ use crate::{
 
 /// The name of the engine that needs no model.
 const PLANNER: &str = "planner";
-/// The last questions and answers, which a context tells as they were, and the goal after them.
+/// Number of newest memory entries passed to a context unfiltered: the last questions and answers, and the goal.
 const LATELY: usize = 7;
 
 /// Why `POST /infer` gave no answer.
 #[derive(Debug, thiserror::Error)]
 pub enum InferError {
-    /// The model is away.
+    /// The model is unavailable.
     #[error(transparent)]
     Model(#[from] pagi_inference::ModelError),
     /// Anything else.
@@ -52,8 +52,8 @@ impl Mind {
         Ok(built)
     }
 
-    /// As [`Mind::build_context`]; a `guest` sees neither memories nor mood, and a model is given goal and
-    /// tools beside its context.
+    /// As [`Mind::build_context`]. A `guest` sees neither memories nor mood, and a model
+    /// receives the goal and the tools separately.
     pub(crate) async fn context_for(
         &self,
         request: BuildContext,
@@ -92,7 +92,7 @@ impl Mind {
         let mut memories = match guest {
             None => {
                 let mut entries = self.searched(twin_id)?;
-                // Of what is older, questions tell nothing and would take the places of notes.
+                // Drop older questions: they hold no facts and would displace notes.
                 let older = entries.split_off(entries.len().min(LATELY));
                 entries.extend(older.into_iter().filter(memory::tells));
                 entries
@@ -103,7 +103,7 @@ impl Mind {
             }
         };
         memories.reverse();
-        // A running goal was remembered a moment ago: it is not what the twin knew before.
+        // The running goal was just added to memory; it is not prior knowledge.
         let newest = memories.last();
         if newest.is_some_and(|entry| entry.role == Role::User && entry.content == goal) {
             memories.pop();
@@ -127,7 +127,7 @@ impl Mind {
         }))
     }
 
-    /// What would help with a goal if the twin's user allowed it, and how that is done.
+    /// A hint that names a tool that could help with the goal, and how the user can allow it.
     pub(crate) async fn could(
         &self,
         twin_id: &str,
@@ -210,12 +210,12 @@ impl Mind {
 
     /// Asks the inference gateway.
     ///
-    /// A language model answers as it will. Without one the planner, which writes no prose, answers with the parts of the
-    /// context that fit the input best, and the calls it would make.
+    /// A language model answers freely. Without one, the planner, which writes no prose, answers with the parts of
+    /// the context that fit the input best, and the calls it would make.
     ///
     /// # Errors
-    /// [`TwinError::UnknownTwin`], [`TwinError::Invalid`], [`TwinError::Stopped`]; [`InferError`] where
-    /// the model is away.
+    /// [`TwinError::UnknownTwin`], [`TwinError::Invalid`], [`TwinError::Stopped`];
+    /// [`InferError`] if the model is unavailable.
     pub async fn infer(&self, request: InferRequest) -> Result<InferResponse, InferError> {
         self.going(&self.require(&request.twin_id)?)?;
         check_goal(&request.input)?;

@@ -35,7 +35,7 @@ use crate::{
     usage::Cutoff,
 };
 
-/// What stands in the log for a goal that asks not to be kept.
+/// The log's placeholder for a goal that asks not to be stored.
 const NOT_KEPT: &str = "(not kept, as it asks)";
 
 /// A call's status, its verdict for the audit log, a line for a person, and its output.
@@ -61,7 +61,7 @@ pub(crate) struct Trace {
     pub(crate) goal: String,
     /// Files that came with it.
     pub(crate) attachments: Vec<Attachment>,
-    /// The engine that it goes to, whatever the node is set to meanwhile.
+    /// The engine for this goal, even if the node's setting changes meanwhile.
     pub(crate) thinker: Engine,
     /// For whom it runs, if not for the node's user.
     pub(crate) guest: Option<Guest>,
@@ -80,7 +80,7 @@ pub(crate) struct Trace {
     pub(crate) failed_case: Option<String>,
     /// The calls made so far: engine, tool, parameters and what came of them.
     made: Vec<(u8, String, Value, Result<Value, CallFailure>)>,
-    /// Counts the engines that have had a go.
+    /// The number of the current attempt; goes up when another engine takes over.
     go: u8,
     /// The goal asks not to be kept.
     unkept: bool,
@@ -88,7 +88,7 @@ pub(crate) struct Trace {
     steps: Vec<Step>,
     /// A model was shown a result that others may have written.
     pub(crate) read_outside_text: bool,
-    /// What the user shows in the goal.
+    /// The feeling that the user shows in the goal.
     pub(crate) feeling: Option<Feeling>,
     /// The answer only repeats notes.
     pub(crate) only_repeats: bool,
@@ -100,7 +100,7 @@ pub(crate) struct Trace {
 }
 
 impl Trace {
-    /// Logs the goal and remembers it, in one transaction. A guest's is no memory.
+    /// Logs the goal and adds it to memory, in one transaction. A guest's goal is not added to memory.
     pub(crate) async fn start(
         mind: &Mind,
         twin: TwinRecord,
@@ -186,7 +186,7 @@ impl Trace {
         matches!(self.origin, Origin::User | Origin::Mcp)
     }
 
-    /// Checks that the budget has room for so many more tool calls and tokens.
+    /// Checks that the budget allows `calls` more tool calls and `tokens` more tokens.
     pub(crate) fn afford(&self, calls: usize, tokens: u64) -> Result<(), Cutoff> {
         match self.budget {
             Some(budget) if self.made.len() + calls > budget.calls as usize => {
@@ -204,8 +204,8 @@ impl Trace {
         self.go += 1;
     }
 
-    /// What came of this call before, where it was made for this goal already; of a tool that acts, any
-    /// call by an engine that had its go.
+    /// The result of an identical earlier call for this goal. For a tool with side effects, any call by a previous
+    /// engine counts as well.
     pub(crate) fn done_before(
         &self,
         tool: &str,
@@ -215,7 +215,7 @@ impl Trace {
         let same = |(go, made, with, _): &&(u8, String, Value, Result<Value, CallFailure>)| {
             made == tool && (with == parameters || acts && *go < self.go)
         };
-        // A failed look may be worth another; an act whose fate is unknown is not.
+        // A failed read may be retried; an action with an unknown outcome must not be.
         let counts =
             |made: &&(u8, String, Value, Result<Value, CallFailure>)| acts || made.3.is_ok();
         self.made

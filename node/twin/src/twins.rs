@@ -24,9 +24,9 @@ use crate::{
 pub const MAX_TEXT_BYTES: usize = 64 * 1024;
 /// Longest goal, bytes: some 60,000 tokens of English.
 pub const MAX_GOAL_BYTES: usize = 256 * 1024;
-/// Memory entries a search or context looks at: the newest, and as many notes from before them.
+/// Number of newest memory entries that a search or context considers, plus up to as many older notes.
 const SEARCHED_MEMORIES: usize = 5_000;
-/// Entries among which those notes are looked for.
+/// Maximum number of memory entries scanned for older notes.
 const READ_MEMORIES: usize = 50_000;
 
 impl Mind {
@@ -192,8 +192,8 @@ impl Mind {
             .collect())
     }
 
-    /// The entries that a search or context looks at, newest first. Each goal adds two: notes are not to be
-    /// forgotten for that.
+    /// The entries that a search or context considers, newest first. Each goal adds two entries, which must not
+    /// push older notes out.
     pub(crate) fn searched(&self, twin_id: &str) -> Result<Vec<MemoryEntry>, TwinError> {
         let mut entries = self.store().memories(twin_id, Some(READ_MEMORIES), true)?;
         let before = entries.split_off(entries.len().min(SEARCHED_MEMORIES));
@@ -202,7 +202,7 @@ impl Mind {
         Ok(entries)
     }
 
-    /// What a twin was told that fits `query`, best first, and then what it answered before.
+    /// The twin's notes that fit `query`, best first, followed by its earlier answers.
     ///
     /// # Errors
     /// [`TwinError::UnknownTwin`].
@@ -213,7 +213,7 @@ impl Mind {
         limit: usize,
     ) -> Result<Vec<Memory>, TwinError> {
         self.require(twin_id)?;
-        // The goal that asks was itself remembered a moment ago: it is no finding.
+        // The goal that asks was itself just added to memory; it is not a result.
         let asks =
             |entry: &MemoryEntry| entry.kind == MemoryKind::Goal && entry.content.contains(query);
         if !asks_for_all(query)

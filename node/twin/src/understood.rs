@@ -1,4 +1,4 @@
-//! What came of a plan that was made by what a goal means.
+//! The outcome of a plan whose tools were chosen by the goal's meaning.
 
 use pagi_api::goal::PlannedStep;
 use serde_json::{Value, json};
@@ -12,12 +12,12 @@ use crate::{
     },
 };
 
-/// The answer where there was only memory to look into, and nothing fitting in it.
+/// The answer if memory was the only source and held no match.
 pub(crate) const NOT_NOTED: &str = "I cannot do this: nothing that this twin was told answers it, and none of its \
     tools fits it. Tell it (\"Remember that …\"), register a tool (`pagi tool register`), or get a \
     language model (`pagi model list`).";
 
-/// What came of a plan that was made by what the goal means: its tools are those the goal is about.
+/// The outcome of a plan made from the goal's meaning. Its tools are taken to be relevant to the goal.
 pub(crate) fn understood(goal: &str, drafted: Drafted, calls: Vec<Call>) -> Outcome {
     let mut judged = judge(goal, drafted.condition.as_ref(), &calls);
     let recalls = calls.iter().all(|call| call.tool == planner::RECALL);
@@ -31,7 +31,7 @@ pub(crate) fn understood(goal: &str, drafted: Drafted, calls: Vec<Call>) -> Outc
         }
     }
     let mut outcome = Outcome::planned(judged);
-    // A step whose parameters came from elsewhere than the goal's own words is no way for others.
+    // A step whose parameters did not come from the goal's own words cannot be reused by others.
     let told = |step: &pagi_playbook::CaseStep| !step.parameters.is_empty();
     let steps = drafted.templates.iter().zip(&drafted.plan.steps);
     let same = |(template, step): (&pagi_playbook::CaseStep, &PlannedStep)| {
@@ -47,9 +47,9 @@ pub(crate) fn understood(goal: &str, drafted: Drafted, calls: Vec<Call>) -> Outc
     outcome
 }
 
-/// The notes that a look into memory found, the best alone where no other is nearly as good.
+/// The notes that a memory lookup found: the best one, and any that score nearly as well.
 fn best_notes(found: &Value) -> Option<String> {
-    /// Notes that fit so much less than the best are left out.
+    /// Maximum score gap between a listed note and the best one.
     const NEARLY: f64 = 0.08;
     let notes = found.get("memories")?.as_array()?;
     let score = |note: &Value| {
@@ -74,7 +74,8 @@ fn best_notes(found: &Value) -> Option<String> {
     }
 }
 
-/// Whether a look into memory found a note that is close enough to answer a question which was not known to be for it.
+/// Whether a memory lookup found a note close enough to answer a question that was not
+/// recognised as one for memory.
 pub(crate) fn has_close_note(calls: &[Call]) -> bool {
     const CLOSE: f64 = 0.45;
     let mut found = calls.iter().filter_map(|call| call.result.as_ref().ok());

@@ -74,7 +74,7 @@ impl Mind {
         why: Cutoff,
     ) -> Result<Interaction, TwinError> {
         if let Some(id) = trace.awaited {
-            // It fails if the user has just answered.
+            // This fails if the user has just answered.
             let _ = self
                 .decide(
                     id,
@@ -94,7 +94,7 @@ impl Mind {
             .await
     }
 
-    /// Logs a model's answer, and adds its tokens to the day's.
+    /// Logs a model's answer, and adds its tokens to the day's usage.
     pub(crate) async fn record_usage(
         &self,
         event: Event,
@@ -121,10 +121,10 @@ impl Mind {
         Ok(())
     }
 
-    /// What models were asked, the oldest day first.
+    /// Model usage per day, oldest first.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Store errors.
     pub fn usage(&self) -> Result<Vec<Usage>, TwinError> {
         Ok(self
             .store()

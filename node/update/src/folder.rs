@@ -22,7 +22,7 @@ const BUILDS: &str = "builds";
 pub struct UpdateFolder(PathBuf);
 
 impl UpdateFolder {
-    /// Names the folder; nothing is made until something changes.
+    /// Only computes the path; nothing is created until the first change.
     #[must_use]
     pub fn of(data_dir: &Path) -> Self {
         Self(data_dir.join("updates"))
@@ -45,7 +45,7 @@ impl UpdateFolder {
         })
     }
 
-    /// Under `sudo`, another user's builds must not run.
+    /// Whether the current user owns the folder. Under `sudo`, another user's builds must not run.
     pub(crate) fn is_own(&self) -> bool {
         fs::symlink_metadata(&self.0)
             .is_ok_and(|folder| folder.uid() == rustix::process::geteuid().as_raw())
@@ -94,7 +94,7 @@ impl UpdateFolder {
             .try_for_each(|folder| File::open(folder)?.sync_all())
     }
 
-    /// Removes the copy of the data that a crash during a trial leaves. It holds the keys as they were then.
+    /// Removes the data copy left by a crash during a trial. That copy contains the keys of that time.
     pub fn remove_trial(&self) {
         let _ = fs::remove_dir_all(self.path(TRIAL));
     }

@@ -25,15 +25,15 @@ use crate::{
 
 /// The environment variable that tells a process its [`Launch`].
 pub const LAUNCH_VARIABLE: &str = "PAGI_LAUNCH";
-/// The exit code by which a supervised node asks to be started again (`EX_TEMPFAIL` of sysexits.h).
+/// The exit code with which a supervised node requests a restart (`EX_TEMPFAIL` of sysexits.h).
 pub const RESTART_CODE: i32 = 75;
 
-/// How long a new build must answer without a break.
+/// How long a new build must answer every probe to count as healthy.
 const HEALTHY_FOR: Duration = Duration::from_secs(10);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
-/// A build that takes the launcher down with it must not do so for ever.
+/// Maximum starts of a pending build, so that one that crashes the launcher cannot cause a crash loop.
 const MAX_STARTS: u32 = 3;
 
 /// How this process was started.
@@ -69,7 +69,7 @@ impl Launch {
     }
 }
 
-/// What a probe of the node finds; more is better.
+/// The result of probing the node, ordered from worst to best.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Health {
     /// It does not answer.
@@ -86,7 +86,7 @@ pub enum Health {
 pub enum Next {
     /// It runs the node.
     Run,
-    /// It becomes this program.
+    /// It replaces itself with this program (`exec`).
     Exec(PathBuf),
     /// It calls [`Launcher::wait`], since a new build runs the node and is healthy.
     Wait,
@@ -98,7 +98,7 @@ pub struct Launcher<'a> {
     passphrase_file: Option<&'a Path>,
     folder: UpdateFolder,
     child: Option<Child>,
-    /// Kept apart from the child, because waiting for that would close it.
+    /// The child's stdin. Stored separately, because `Child::wait` would close it.
     lifeline: Option<tokio::process::ChildStdin>,
 }
 
@@ -123,7 +123,7 @@ impl<'a> Launcher<'a> {
             .is_ok_and(|state| state.pending.is_some())
     }
 
-    /// Switches to a pending build if there is one, and says how to go on. `me` is this program's file.
+    /// Switches to a pending build if there is one, and returns what to do next. `me` is this executable.
     ///
     /// # Errors
     /// [`UpdateError::Busy`] if another process is switching, and those of [`UpdateFolder::change`].
@@ -137,7 +137,8 @@ impl<'a> Launcher<'a> {
         }
         let switching = File::create(self.folder.path("switch.lock"))?;
         switching.try_lock().map_err(|_| UpdateError::Busy)?;
-        // A second node must change nothing; it fails on the store, with the usual advice.
+        // If a node is already running, change nothing: this one then fails to open the store, with
+        // the usual advice.
         if File::open(self.data_dir.join("pagi.lock")).is_ok_and(|store| store.try_lock().is_err())
         {
             return Ok(Next::Run);
@@ -180,7 +181,7 @@ impl<'a> Launcher<'a> {
             };
             self.stop().await;
             tracing::error!("version {version} is rolled back: {reason}");
-            // The user may have been quicker.
+            // The user may have rolled the build back already.
             self.folder.change(|state| {
                 if state.pending.is_some() {
                     state.reject(version, stage, reason)
@@ -255,7 +256,7 @@ impl<'a> Launcher<'a> {
             .unwrap_or(1)
     }
 
-    /// Stops the node if one was started, by force if it does not listen.
+    /// Stops the node if one was started, and kills it if it does not exit in time.
     pub async fn stop(&mut self) {
         self.lifeline = None;
         if let Some(mut child) = self.child.take()
@@ -274,7 +275,8 @@ struct Probes {
 }
 
 impl Probes {
-    /// Notes a probe, and says whether the build has passed. Peers restart too, so it is enough to have met one.
+    /// Records a probe, and returns whether the build has passed. Peers restart too, so it is
+    /// enough to have been connected once.
     fn passes(&mut self, found: Health, needed: Health, now: Instant) -> bool {
         self.best = self.best.max(found);
         self.answers_since = self

@@ -1,7 +1,7 @@
 //! Signed updates through the swarm.
 //!
-//! `state` decides, without I/O. In a running node the [`Updater`] hears of releases and fetches them. Between two
-//! runs the [`Launcher`] tries a new build, watches it become healthy, and goes back if it does not.
+//! `state` makes the decisions, without I/O. In a running node the [`Updater`] receives release announcements and
+//! fetches builds. At a restart the [`Launcher`] tries a new build, and rolls back unless it becomes healthy.
 //!
 //! Builds live in the data directory. The installed program is never changed: it starts the current build.
 

@@ -35,9 +35,9 @@ fn is_well_formed(release: &Release) -> bool {
 /// The result of checking an announced release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Offer {
-    /// It is kept.
+    /// The release is new and is stored.
     New,
-    /// It or a newer one is known.
+    /// This release or a newer one is already known.
     Stale,
     /// Its publisher is not trusted here.
     Untrusted,
@@ -49,7 +49,8 @@ pub enum Offer {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Pending {
     pub(crate) release: Release,
-    /// A build that cuts the node off its swarm could never be replaced, so it must find peers again.
+    /// Whether the node had peers before the update. If so, the new build must find peers too: a build that cuts
+    /// the node off from its swarm could never be replaced.
     pub(crate) had_peers: bool,
     pub(crate) starts: u32,
 }
@@ -61,12 +62,12 @@ pub(crate) struct Installed {
     pub(crate) version: String,
 }
 
-/// All that is kept about updates. Older programs read it too, so fields may only be added.
+/// The persistent state of updates. Older builds read it too, so fields may only be added.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct State {
     pub(crate) policy: UpdatePolicy,
-    /// The newest for each publisher and platform.
+    /// The newest release for each publisher and platform.
     pub(crate) releases: Vec<Signed<Release>>,
     pub(crate) installed: Option<Installed>,
     pub(crate) current: Option<Release>,
@@ -174,7 +175,7 @@ impl State {
             None => std::mem::replace(&mut self.current, self.previous.take())
                 .ok_or(UpdateError::NothingToUndo)?,
         };
-        // A newer rejection must stay, or that release would be applied again.
+        // Keep the rejection of a newer version, or that release would be applied again.
         if self
             .rejected
             .as_ref()

@@ -6,7 +6,7 @@ use pagi_api::updates::UpdateStage;
 use tokio::{process::Command, time::timeout};
 
 const SELF_TEST_TIMEOUT: Duration = Duration::from_secs(120);
-/// Large, and not read by the self-test.
+/// Folders left out of the copy: they are large, and the self-test does not read them.
 const NOT_COPIED: [&str; 5] = ["updates", "models", "compiled", "twins", "plugins"];
 
 /// Where an update failed, and why.
@@ -21,8 +21,8 @@ impl Drop for Scratch<'_> {
     }
 }
 
-/// Runs the self-test of the new build and then that of the old one, on the same copy. If the old one passes, going
-/// back needs no backup and loses nothing.
+/// Runs the self-test of the new build and then that of the old one, on the same copy. If the old one passes, a
+/// rollback needs no backup and loses nothing.
 pub(crate) async fn run(
     data_dir: &Path,
     copy: &Path,
@@ -85,7 +85,7 @@ fn copy_folder(from: &Path, to: &Path, except: &[&str]) -> io::Result<()> {
         if except.iter().any(|skipped| name == *skipped) {
             continue;
         }
-        // Blocks never change and may be gigabytes, so they are shared.
+        // Blocks never change and may be gigabytes, so they are hard-linked.
         let is_block = from
             .extension()
             .is_some_and(|extension| extension == "data");

@@ -1,4 +1,4 @@
-//! Updates in a running node: hearing of releases, publishing them, and fetching one.
+//! Updates in a running node: receiving, publishing and fetching releases.
 
 use std::{
     sync::{
@@ -38,7 +38,7 @@ pub trait Peers: Send + Sync {
     async fn announce(&self, release: Signed<Release>);
     /// Asks peers for their releases, and passes them to [`Updater::hear`].
     async fn ask(&self);
-    /// Whether any is connected.
+    /// Whether any peer is connected.
     async fn any(&self) -> bool;
 }
 
@@ -56,7 +56,7 @@ pub struct Updater {
 }
 
 impl Updater {
-    /// Nothing is applied by itself before [`Updater::drive`].
+    /// Creates the updater. Nothing is applied automatically until [`Updater::drive`] runs.
     #[must_use]
     pub fn new(
         folder: UpdateFolder,
@@ -88,7 +88,7 @@ impl Updater {
             return Ok(Offer::Invalid);
         };
         let hear = |state: &mut State| state.hear(release.clone(), self.identity.did());
-        // Strangers cause no write and take no lock.
+        // Check without the lock first, so that untrusted releases cause no write and take no lock.
         let offer = hear(&mut self.folder.read()?);
         if offer != Offer::New {
             return Ok(offer);
@@ -104,7 +104,7 @@ impl Updater {
         self.folder.read().unwrap_or_default().releases
     }
 
-    /// Waits until another build is to run.
+    /// Waits until the node should restart into another build.
     pub async fn restart_wanted(&self) {
         self.restart.notified().await;
     }
@@ -272,7 +272,7 @@ impl Updates for Updater {
                 had_peers: self.peers.any().await,
                 starts: 0,
             };
-            // A fetch takes time, in which the user may have said no.
+            // The user may have changed the policy or rolled back during the fetch.
             let staged = self.folder.change(|now| {
                 ((&now.policy, &now.current) == (&state.policy, &state.current))
                     .then(|| now.pending = Some(pending))

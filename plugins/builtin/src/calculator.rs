@@ -51,7 +51,7 @@ impl NativeTool for Calculator {
     }
 }
 
-/// Without the last digits, which only say how doubles are rounded: 0.1 + 0.2 is 0.3.
+/// Rounds to 14 significant digits to hide floating-point error: 0.1 + 0.2 is 0.3.
 fn rounded(value: f64) -> f64 {
     format!("{value:.13e}").parse().unwrap_or(value)
 }

@@ -46,7 +46,7 @@ impl NativeTool for Clock {
         if place.is_empty() || place.eq_ignore_ascii_case(HERE) {
             return Ok(told(&ZonedDateTime::now(), None));
         }
-        // The names are read from disk.
+        // Time zone names are read from disk, which blocks.
         let sought = place.to_owned();
         let zone = tokio::task::spawn_blocking(move || zone(&sought)).await;
         let zone = zone.ok().flatten().ok_or_else(|| {

@@ -27,7 +27,7 @@ pub struct Folders {
 }
 
 impl Folders {
-    /// None is open yet. `data_dir` stays closed even inside an open folder.
+    /// Starts with no open folders. `data_dir` stays closed even inside an open folder.
     #[must_use]
     pub fn new(data_dir: &Path) -> Self {
         Self {
@@ -113,7 +113,7 @@ impl Folders {
         ]
     }
 
-    /// The real place of `path`, with links followed. The file need not exist.
+    /// The canonical form of `path`, with symlinks resolved. The file need not exist.
     ///
     /// # Errors
     /// [`io::ErrorKind::PermissionDenied`] if it is outside the open folders.

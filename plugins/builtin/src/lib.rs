@@ -6,7 +6,8 @@
 //! | `calculator` | `{expression: string}` | `{expression, result}` |
 //! | `clock` | `{}` | `{date, weekday, time, utc_offset}` |
 //!
-//! These only read. [`FetchUrl`], [`ListProcesses`] and the tools of [`Folders`] see more, and are registered apart.
+//! These only read. [`FetchUrl`], [`ListProcesses`] and the tools of [`Folders`] have wider access, and are
+//! registered separately.
 
 mod calculator;
 mod clock;
@@ -47,17 +48,17 @@ pub fn register_all(host: &ToolHost) -> Result<(), ToolError> {
         .try_for_each(|tool| host.register_native(tool))
 }
 
-/// What people say when they want one of these tools.
+/// Example user requests for these tools.
 const REQUESTS: &str = include_str!("requests.tsv");
 
-/// The tools here look at this machine and change nothing.
+/// Annotations for a tool that only reads from this machine.
 const HARMLESS: Annotations = Annotations {
     read_only: true,
     idempotent: true,
     open_world: false,
 };
 
-/// So much of a long text is returned at once.
+/// Maximum bytes of a long text returned per call.
 const PART_BYTES: usize = 12_000;
 
 /// `{text}` from the byte `offset` on, with `next_offset` if there is more.

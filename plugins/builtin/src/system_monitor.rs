@@ -25,8 +25,8 @@ use sysinfo::{
 /// | `processes` | `processes` (how many) |
 /// | `network` | `network_received_bytes`, `network_sent_bytes` since the start; only if asked for |
 ///
-/// `metric_type` asks for one part as clients of the prototype do, and `duration_seconds` says over how
-/// long the use of the processor is measured, 10 s at most.
+/// `metric_type` selects one part, as clients of the prototype do. `duration_seconds` sets how long CPU usage is
+/// sampled, 10 s at most.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SystemMonitor;
 
@@ -41,7 +41,7 @@ enum Part {
     Network,
 }
 
-/// Longest measurement of the processor, seconds.
+/// Maximum time to sample CPU usage, in seconds.
 const LONGEST_S: u64 = 10;
 
 const ALL: [Part; 5] = [
@@ -82,7 +82,7 @@ impl NativeTool for SystemMonitor {
                         "items": {"enum": parts}
                     }
                 },
-                // Taken, but not offered: whoever plans a call has `include`.
+                // Accepted but not advertised: planners should use `include`.
                 "patternProperties": {
                     "^metric_type$": {"enum": parts},
                     "^duration_seconds$": {"type": "integer", "minimum": 0}
@@ -184,10 +184,10 @@ fn measure(parts: &[Part], over: Duration) -> Result<Value, sysinfo::Error> {
     Ok(Value::Object(out))
 }
 
-/// From so many percent on, something runs short.
+/// Usage, in percent, at which a resource is reported as running short.
 const SHORT: f64 = 90.0;
 
-/// How the machine is, in a sentence.
+/// A short text summary of the machine's state.
 fn summary(figures: &Map<String, Value>) -> String {
     let percent = |from: Option<&Value>| from.and_then(Value::as_f64).unwrap_or_default();
     let mut used = vec![
@@ -228,7 +228,7 @@ struct Mount {
     free: u64,
 }
 
-/// Used space as `df` gives it: of what users may use, so reserved blocks count as neither.
+/// Used space as `df` reports it: reserved blocks count as neither used nor free.
 fn disk_percent(mount: &str, total: u64, free: u64) -> Value {
     #[cfg(unix)]
     if let Ok(stat) = rustix::fs::statvfs(mount) {
@@ -243,7 +243,7 @@ fn disks() -> Result<Value, sysinfo::Error> {
         Disks::new_with_refreshed_list_specifics(DiskRefreshKind::nothing().with_storage())?;
     let mounts = disks
         .iter()
-        // Containers mount single files, which are no disks.
+        // Containers mount single files, which are not disks.
         .filter(|disk| disk.mount_point().is_dir())
         .map(|disk| Mount {
             device: disk.name().to_string_lossy().into_owned(),
@@ -266,7 +266,7 @@ fn disks() -> Result<Value, sysinfo::Error> {
         .collect())
 }
 
-/// Leaves out what holds no data of its own, and all but the shortest mount point of a device.
+/// Drops pseudo and empty file systems, and keeps only the shortest mount point of each device.
 fn real(mounts: Vec<Mount>) -> Vec<Mount> {
     const PSEUDO: [&str; 16] = [
         "autofs",
@@ -308,7 +308,7 @@ fn rank(mount: &Mount) -> (usize, &str) {
     (mount.mount.len(), &mount.mount)
 }
 
-/// `part` of `whole` in percent, 0 if there is no whole.
+/// `part` as a percentage of `whole`; 0 if `whole` is 0.
 fn percent(part: u64, whole: u64) -> Value {
     #[allow(clippy::cast_precision_loss, reason = "one decimal is kept")]
     let percent = if whole == 0 {

@@ -1,8 +1,8 @@
 //! HTTP clients that reach only what the egress rules allow.
 //!
-//! Every address is judged: one in the URL before anything is sent, one behind a name when the name is resolved.
-//! The connection goes to what was judged, so a name that changes its address in between changes nothing. There
-//! are no proxies and no redirects.
+//! Every IP address is checked: one in the URL before anything is sent, one behind a host name when the name is
+//! resolved. The connection uses the checked address, so DNS rebinding has no effect. There are no proxies and no
+//! redirects.
 
 use std::{error::Error, fmt, net::IpAddr, sync::Arc, time::Duration};
 
@@ -14,23 +14,23 @@ use reqwest::{
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Judges an address that is about to be connected to; the error says why it may not be reached.
+/// Checks an IP address before connecting to it; the error says why it is forbidden.
 #[derive(Clone)]
 pub struct AddressCheck(Arc<dyn Fn(IpAddr) -> Result<(), String> + Send + Sync>);
 
 impl AddressCheck {
-    /// A check by a function.
+    /// Creates a check from a function.
     pub fn new(check: impl Fn(IpAddr) -> Result<(), String> + Send + Sync + 'static) -> Self {
         Self(Arc::new(check))
     }
 
-    /// The check of these rules.
+    /// Creates a check that enforces `rules`.
     #[must_use]
     pub fn of(rules: Egress) -> Self {
         Self::new(move |address| check_address(address, &rules).map_err(|why| why.to_string()))
     }
 
-    /// Judges one address.
+    /// Checks one address.
     ///
     /// # Errors
     /// Why it may not be reached.
@@ -45,7 +45,7 @@ impl fmt::Debug for AddressCheck {
     }
 }
 
-/// No address of a name may be reached.
+/// All addresses that a host name resolves to are forbidden.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Forbidden(String);
@@ -80,10 +80,10 @@ pub enum WebError {
     /// No connection was made. Nothing was sent.
     #[error("{0}")]
     Unreachable(String),
-    /// It broke off or timed out; the other side may have acted.
+    /// The request was interrupted or timed out; the server may have acted on it.
     #[error("{0}")]
     Broken(String),
-    /// The answer is longer than so many bytes.
+    /// The response is longer than the given limit, in bytes.
     #[error("the answer is longer than {0} bytes")]
     TooLarge(usize),
 }
@@ -123,10 +123,11 @@ pub fn choose_cryptography() {
     let _ = rustls::crypto::ring::default_provider().install_default();
 }
 
-/// A client whose names resolve only to what `check` allows. Addresses in URLs are the caller's to judge.
+/// A client that resolves host names only to addresses that `check` allows. The caller must check IP addresses
+/// written in URLs.
 ///
 /// # Errors
-/// The library's, if it cannot be set up.
+/// The `reqwest` error if the client cannot be built.
 pub fn client(connect_timeout: Duration, check: Option<&AddressCheck>) -> reqwest::Result<Client> {
     choose_cryptography();
     let builder = || {
@@ -146,7 +147,7 @@ pub fn client(connect_timeout: Duration, check: Option<&AddressCheck>) -> reqwes
     })
 }
 
-/// The web, as far as the rules allow. It reads the system's certificates at its first request, not before.
+/// An HTTP client that enforces the egress rules. It reads the system's certificates at its first request.
 #[derive(Clone, Debug)]
 pub struct Outbound {
     rules: Egress,
@@ -165,7 +166,7 @@ impl Outbound {
         }
     }
 
-    /// For addresses that strangers name: neither this machine nor private networks are reached.
+    /// For addresses from untrusted sources: loopback and private networks are blocked.
     #[must_use]
     pub fn public_only(mut rules: Egress) -> Self {
         rules.private_networks = false;

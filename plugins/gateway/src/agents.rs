@@ -1,4 +1,4 @@
-//! Other people's A2A agents, each as one tool: grants, approvals and the ethics gate hold as for any other.
+//! Third-party A2A agents, each exposed as one tool. Grants, approvals and the ethics gate apply as for any tool.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -19,11 +19,11 @@ use tokio::sync::Mutex;
 
 use crate::{Gateway, ServerNeeds, api_error};
 
-/// The documents that hold agents, by their names.
+/// Key prefix of the stored agents; the agent's name follows.
 const AGENTS: &str = "agents/";
 const TASK_TIMEOUT: Duration = Duration::from_secs(600);
 const MAX_NAME_CHARS: usize = 32;
-/// Files of one answer that are stored.
+/// Maximum number of files stored from one answer.
 const MAX_FILES: usize = 16;
 const GIVE_TOKEN: &str =
     "add it with a token from its owner: --token TOKEN, or --token @FILE for one in a file";
@@ -37,7 +37,7 @@ pub struct Agents {
     agents: Mutex<BTreeMap<String, RemoteAgent>>,
 }
 
-/// "Ask NAME …" is then an order for it, also without a model.
+/// The tool name for an agent, chosen so that the goal "Ask NAME …" selects it even without a model.
 fn tool_name(agent: &str) -> String {
     format!("ask_{agent}")
 }
@@ -48,7 +48,7 @@ fn source(name: &str) -> ToolSource {
     }
 }
 
-/// Small letters and digits, with one `_` for all that stands between them.
+/// Derives a name from a title: lowercase letters and digits, with one `_` for each run of other characters.
 fn name_of(title: &str) -> String {
     let words = title
         .split(|c: char| !c.is_ascii_alphanumeric())
@@ -157,7 +157,7 @@ impl OtherAgents for Agents {
             )));
         }
         let mut agents = self.agents.lock().await;
-        // A card chooses its own title, and must not take another agent's place by it.
+        // An agent card chooses its own title, so the title must not let it replace another agent.
         let is_other = !is_named && agents.get(&name).is_some_and(|held| held.url != agent.url);
         if is_other
             || self
@@ -224,7 +224,7 @@ impl NativeTool for AgentTool {
             "text": {"type": "string", "minLength": 1, "description": "what to ask"},
             "context_id": {"type": "string", "description": "of an earlier answer, to continue that conversation"},
             "task_id": {"type": "string", "description": "of an answer that asked back"}}});
-        // The card's own examples come after the agent's name, so that it cannot draw other goals to itself.
+        // Prefix the card's examples with the agent's name, so that the agent cannot attract unrelated goals.
         let texts = agent
             .examples
             .iter()

@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::process::{Call, Process};
 
-/// The documents that hold the installed bridges, by their names.
+/// Key prefix of the stored bridges; the bridge's name follows.
 const INSTALLED: &str = "bridges/";
 const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 const MAX_RESTART_PAUSE: Duration = Duration::from_secs(60);
@@ -41,7 +41,7 @@ const MAX_RESTART_PAUSE: Duration = Duration::from_secs(60);
 struct Stored {
     program: PathBuf,
     settings: BTreeMap<String, String>,
-    /// What it offered last, so that its tools are there before it runs.
+    /// The bridge's last `Ready` message, so that its tools can be registered before it runs.
     ready: Ready,
 }
 
@@ -126,7 +126,7 @@ impl Bridges {
             .collect()
     }
 
-    /// Starts a bridge and keeps it. If the new settings do not work, the old ones stay.
+    /// Starts a bridge, stores it and keeps it running. If the new settings do not work, the old ones stay.
     pub(crate) async fn install(
         &self,
         name: &str,
@@ -143,7 +143,7 @@ impl Bridges {
         settings: BTreeMap<String, String>,
     ) -> Result<Plugin, ApiError> {
         let mut running = self.running.lock().await;
-        // Two of them would fight over a port and their state.
+        // Two instances would conflict over their port and state.
         let before = match running.remove(name) {
             Some(bridge) => Some(bridge.end().await),
             None => None,
@@ -197,7 +197,7 @@ impl Bridges {
         Ok((stored, process))
     }
 
-    /// Ends a bridge and forgets its settings. Its state folder stays: it may hold keys that others know it by.
+    /// Stops a bridge and deletes its settings. Its state folder stays: it may hold the bridge's identity keys.
     pub(crate) async fn remove(&self, name: &str) -> Result<Option<Plugin>, ApiError> {
         let mut running = self.running.lock().await;
         let Some(plugin) = running.get(name).map(|bridge| bridge.view(name)) else {
@@ -222,7 +222,7 @@ impl Bridges {
         Ok(Some(plugin))
     }
 
-    /// Ends all programs, as the node stops.
+    /// Stops all bridge processes when the node shuts down.
     pub(crate) async fn end(&self) {
         let running = std::mem::take(&mut *self.running.lock().await);
         futures::future::join_all(running.into_values().map(Running::end)).await;
@@ -295,7 +295,7 @@ impl Home {
         }
     }
 
-    /// Registers a bridge's tools and keeps its program running, with growing pauses while it fails.
+    /// Registers a bridge's tools and keeps its program running, restarting it with exponential backoff.
     fn keep(&self, name: &str, stored: Stored, mut started: Option<Process>) -> Running {
         let (sender, mut calls) = mpsc::channel::<Call>(16);
         self.register(name, &stored.ready, &sender);
@@ -394,7 +394,7 @@ impl NativeTool for BridgeTool {
             answer,
             over,
         };
-        // A call that is not taken drops its answer as well.
+        // If the send fails, the answer channel is dropped too, which is handled below.
         let _ = self.calls.send(call).await;
         let result = answered.await.unwrap_or_else(|_| {
             Err(Fault::new(

@@ -55,7 +55,7 @@ impl Gateway {
     /// Opens or closes a folder, durably and audited. Returns the open ones.
     ///
     /// # Errors
-    /// [`ApiError::Invalid`] for opening what is no folder, or closing what is not open.
+    /// [`ApiError::Invalid`] for opening a path that is not a folder, or closing a folder that is not open.
     pub async fn set_folder(&self, request: SetFolder) -> Result<Vec<PathBuf>, ApiError> {
         let _one = self.registering.lock().await;
         let mut open = self.folders();

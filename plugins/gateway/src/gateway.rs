@@ -31,10 +31,10 @@ const ALIASES: [(&str, &str); 3] = [
     ("swarm_sync_push_artifact", "hive_push"),
 ];
 
-/// How often the folder of plugins is looked at.
+/// Interval at which the plugin folder is polled for changes.
 const LOOK_AGAIN: Duration = Duration::from_secs(2);
 
-/// The manifests and modules in a folder of plugins, each with when it was written and its size.
+/// A snapshot of a plugin folder: each manifest and module with its modification time and size.
 pub type Sight = BTreeMap<PathBuf, (SystemTime, u64)>;
 
 /// How a gateway is set up.
@@ -64,8 +64,8 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Registers the built-in tools and, from the store, those the user registered before. One that
-    /// cannot be registered any more (its file is gone) is logged and skipped, not forgotten.
+    /// Registers the built-in tools and the stored tools that the user registered earlier. A stored tool that can
+    /// no longer be registered (its file is gone) is logged and skipped, but stays in the store.
     ///
     /// # Errors
     /// [`ToolError`] where a built-in tool cannot be registered.
@@ -129,21 +129,21 @@ impl Gateway {
         &self.found
     }
 
-    /// What is in the configured folder of plugins; `None` where none is scanned.
+    /// A snapshot of the configured plugin folder; `None` if no folder is configured.
     pub async fn sight(&self) -> Option<Sight> {
         let dir = self.scan.clone()?;
         tokio::task::spawn_blocking(move || sight(&dir)).await.ok()
     }
 
-    /// Reloads the plugins whenever the configured folder changes from `seen`. Ends at
-    /// once where none is scanned.
+    /// Reloads the plugins whenever the configured folder changes from `seen`. Returns at once if no folder is
+    /// configured.
     pub async fn watch(&self, seen: Option<Sight>) {
         let mut loaded = seen;
         let mut last = loaded.clone();
         while last.is_some() {
             tokio::time::sleep(LOOK_AGAIN).await;
             let now = self.sight().await;
-            // What is being copied there changes until it is whole.
+            // Wait for two equal snapshots, since a plugin may still be being copied in.
             if now == last && now != loaded {
                 self.discover().await;
                 loaded.clone_from(&now);
@@ -152,8 +152,8 @@ impl Gateway {
         }
     }
 
-    /// Loads the plugins of the configured folder, where there is one, and the installed ones. A
-    /// plugin that is in both is the installed one; one that is gone is forgotten.
+    /// Loads the plugins in the configured folder, if any, and the installed ones. If a plugin is in both, the
+    /// installed one wins. Plugins that are gone are unregistered.
     pub async fn discover(&self) {
         let mut before = self.found.write().await;
         let mut found = Vec::new();
@@ -186,12 +186,12 @@ impl Gateway {
         [found, self.bridges.list().await].concat()
     }
 
-    /// Ends the programs of bridges, as the node stops.
+    /// Stops the bridge processes when the node shuts down.
     pub async fn end(&self) {
         self.bridges.end().await;
     }
 
-    /// What was said of each tool for a twin; of none for the node's user.
+    /// A twin's explicit grants and denials by tool name; empty for the node's user.
     fn grants(&self, twin_id: Option<&str>) -> Result<BTreeMap<String, bool>, StoreError> {
         twin_id.map_or_else(|| Ok(BTreeMap::new()), |twin_id| self.store.grants(twin_id))
     }
@@ -215,7 +215,7 @@ impl Gateway {
     /// Registers a tool durably.
     ///
     /// # Errors
-    /// [`ApiError`]; nothing has changed then.
+    /// [`ApiError`]; on error nothing changes.
     pub async fn register(&self, request: RegisterTool) -> Result<Tool, ApiError> {
         let definition = request.tool;
         if let Some(twin_id) = &request.twin_id {
@@ -254,7 +254,7 @@ impl Gateway {
             registered_by: spec.owner_twin.clone(),
         };
         if let Err(error) = self.store.put_tool(record).await {
-            // Not durable, so not acknowledged and not there.
+            // The write failed, so undo the registration.
             self.host.unregister(&spec.name);
             if let Some(before) = before {
                 let _ = self.host.register(before).await;
@@ -264,8 +264,8 @@ impl Gateway {
         Ok(view(spec, None))
     }
 
-    /// Takes a registered tool away, durably and audited, and what was granted of it, so that another
-    /// tool of its name does not inherit it. It may be one that cannot be used any more.
+    /// Removes a registered tool, durably and audited. Also revokes its grants, so that a later tool of the same
+    /// name does not inherit them. Works for a stored tool that can no longer be loaded, too.
     ///
     /// # Errors
     /// [`ApiError::NotFound`], [`ApiError::Conflict`] for a tool of the node itself or of a plugin.
@@ -426,7 +426,7 @@ impl Gateway {
         }
         Ok(match parameters {
             Value::Null => json!({}),
-            // The prototype wrapped what it pushed.
+            // The prototype wrapped the parameters in an `artifact` field.
             Value::Object(mut wrapped)
                 if name == "hive_push" && wrapped.contains_key("artifact") =>
             {
@@ -503,7 +503,7 @@ impl Gateway {
     }
 }
 
-/// What can be read of the plugins in `dir`.
+/// Takes a snapshot of the readable plugin files in `dir`.
 fn sight(dir: &Path) -> Sight {
     let files = |dir: &Path| {
         let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
@@ -521,7 +521,7 @@ fn sight(dir: &Path) -> Sight {
     .collect()
 }
 
-/// Whether a tool's address leads out of the node. The scheme's letters may be large or small.
+/// Whether a tool's address is HTTP(S), and so leaves the node. The scheme is case-insensitive.
 fn is_http(plugin_url: &str) -> bool {
     let scheme = plugin_url.trim().split(':').next().unwrap_or_default();
     ["http", "https"]

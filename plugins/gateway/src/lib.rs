@@ -1,5 +1,6 @@
-//! The tools of a node as its user set them up, kept through restarts: registered tools and grants, installed
-//! plugins and bridges, open folders, skills ([`Gateway`]), MCP servers ([`McpServers`]) and A2A agents ([`Agents`]).
+//! The tools of a node as its user set them up, persisted across restarts: registered tools and grants, installed
+//! plugins and bridges, open folders, skills ([`Gateway`]), MCP servers ([`McpServers`]) and A2A agents
+//! ([`Agents`]).
 
 mod agents;
 mod bridges;

@@ -1,4 +1,4 @@
-//! The MCP servers that a user added: kept with the tools they had, so that none has to run for a plan.
+//! The MCP servers that a user added. Their tool lists are stored, so planning does not need a running server.
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
@@ -17,11 +17,11 @@ use tokio::{sync::Mutex, task::JoinSet};
 
 use crate::Gateway;
 
-/// The documents that hold servers and their logins, by their names.
+/// Key prefix of the stored servers; the server's name follows.
 const SERVERS: &str = "mcp/";
 const LOGINS: &str = "mcp_logins/";
 
-/// What servers need from other rooms of the node.
+/// What servers need from other parts of the node.
 #[async_trait]
 pub trait ServerNeeds: Send + Sync {
     /// Asks the user; `None` if they decline or do not answer.
@@ -86,7 +86,7 @@ fn check(AddMcpServer { name, launch }: &AddMcpServer) -> Result<(), ApiError> {
     let is_word = |word: &str| {
         !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
     };
-    // `__` parts the server's name from the tool's, and rules rely on that.
+    // `__` separates the server's name from the tool's, and rules rely on that.
     if name.len() > 24
         || !name.starts_with(char::is_alphabetic)
         || !name.split('_').all(is_word)
@@ -112,7 +112,7 @@ fn check(AddMcpServer { name, launch }: &AddMcpServer) -> Result<(), ApiError> {
 }
 
 impl McpServers {
-    /// Takes in the servers that were added before. None is started yet.
+    /// Loads the servers that were added earlier. None is started yet.
     pub async fn open(gateway: &Gateway, needs: Arc<dyn ServerNeeds>) -> Arc<Self> {
         let all = Arc::new(Self {
             host: gateway.host().clone(),
@@ -149,10 +149,11 @@ impl McpServers {
             .collect()
     }
 
-    /// Starts a server and keeps it with its tools. One of the same name is replaced.
+    /// Starts a server and stores it with its tools. A server of the same name is replaced.
     ///
     /// # Errors
-    /// [`ApiError::Invalid`], or [`ApiError::Upstream`] where it does not start or speak; nothing has changed then.
+    /// [`ApiError::Invalid`], or [`ApiError::Upstream`] if the server does not start or respond. On error nothing
+    /// changes.
     pub async fn add(self: &Arc<Self>, request: AddMcpServer) -> Result<McpServer, ApiError> {
         check(&request)?;
         let server = Server::new(&request.name, request.launch, self.clone());
@@ -166,7 +167,7 @@ impl McpServers {
         Ok(view)
     }
 
-    /// Reads a server's tools again, or begins the login that it wants.
+    /// Fetches a server's tools again, or starts a login if the server requires one.
     ///
     /// # Errors
     /// [`ApiError::NotFound`], [`ApiError::Upstream`].
@@ -191,7 +192,7 @@ impl McpServers {
         Ok(added.view())
     }
 
-    /// Ends a server, and forgets it with its tools and its login.
+    /// Stops a server and deletes it with its tools and its login.
     ///
     /// # Errors
     /// [`ApiError::NotFound`].
@@ -217,7 +218,7 @@ impl McpServers {
         Ok(view)
     }
 
-    /// Ends all servers, as the node stops.
+    /// Stops all servers when the node shuts down.
     pub async fn end(&self) {
         let servers = std::mem::take(&mut *self.servers.lock().await);
         let ending: JoinSet<()> = servers

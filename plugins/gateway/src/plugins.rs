@@ -1,8 +1,7 @@
-//! Installing and removing plugins: a folder is tried apart from the node, copied whole, and only
-//! then loaded.
+//! Installing and removing plugins. A folder is copied, tested in a separate host, and only then loaded.
 //!
-//! Installed plugins live in `plugins` in the data directory and are loaded at every start. A copy
-//! is made beside its place and renamed, so that a crash leaves a whole plugin or none.
+//! Installed plugins live in `plugins` in the data directory and are loaded at every start. The copy is made in a
+//! temporary folder there and then renamed, so that a crash leaves a complete plugin or none.
 
 use std::{
     fs::{self, File},
@@ -21,24 +20,24 @@ use serde_json::json;
 
 use crate::{Gateway, api_error};
 
-/// The documents that hold what plugins were granted, by their names.
+/// Key prefix of the stored plugin powers; the plugin's name follows.
 const POWERS: &str = "plugin_powers/";
-/// Most files and folders of a plugin.
+/// Maximum number of files and folders in a plugin.
 const MAX_ENTRIES: usize = 256;
-/// Most bytes of a plugin.
+/// Maximum total size of a plugin, in bytes.
 const MAX_BYTES: u64 = 64 * 1024 * 1024;
-/// Deepest folder in a plugin.
+/// Maximum folder depth in a plugin.
 const MAX_DEPTH: usize = 8;
-/// What the names of unfinished copies and of removed plugins start with.
+/// Name prefix of the temporary folders for unfinished copies and removed plugins.
 const UNFINISHED: &str = ".pagi-";
 
 /// Why a folder cannot be installed.
 #[derive(Debug, thiserror::Error)]
 enum CopyError {
-    /// The file system said no.
+    /// A file system operation failed.
     #[error("{}: {source}", path.display())]
     Io {
-        /// Where.
+        /// The path that failed.
         path: PathBuf,
         /// The cause.
         source: io::Error,
@@ -46,10 +45,10 @@ enum CopyError {
     /// A link or a device.
     #[error("{} is neither a plain file nor a folder", path.display())]
     Kind {
-        /// What.
+        /// The path of the entry.
         path: PathBuf,
     },
-    /// It is too much.
+    /// The folder exceeds a limit on size, file count or depth.
     #[error("it is larger than {MAX_BYTES} bytes, {MAX_ENTRIES} files or {MAX_DEPTH} folders deep")]
     TooLarge,
 }
@@ -112,7 +111,7 @@ pub(super) fn restore(host: &ToolHost, store: &Store, installed: &Path) -> Resul
 }
 
 impl Gateway {
-    /// Refuses folders that do not exist, or that would lay the node's keys open.
+    /// Rejects folders that do not exist, or that would expose the node's keys.
     fn check_powers(&self, powers: &Powers) -> Result<(), ApiError> {
         let data_dir = self.data_dir.canonicalize().map_err(ApiError::internal)?;
         for folder in powers.read.iter().chain(&powers.write) {
@@ -130,9 +129,9 @@ impl Gateway {
     /// Copies the plugin into the node and loads it, durably and audited.
     ///
     /// # Errors
-    /// [`ApiError::Invalid`] for a folder that is no plugin or cannot be copied,
-    /// [`ApiError::Conflict`] where its name or that of one of its tools is taken,
-    /// [`ApiError::Forbidden`] for a kind of plugin that is granted nothing. Nothing has changed then.
+    /// [`ApiError::Invalid`] for a folder that is not a plugin or cannot be copied, [`ApiError::Conflict`] if its
+    /// name or that of one of its tools is taken, [`ApiError::Forbidden`] if loading the plugin is denied. On
+    /// error nothing changes.
     pub async fn install(&self, request: InstallPlugin) -> Result<Plugin, ApiError> {
         match (
             BRIDGES.contains(&request.path.as_str()),
@@ -235,8 +234,8 @@ impl Gateway {
         }
     }
 
-    /// Takes an installed plugin away: its folder, its tools, and what was granted of them, so that
-    /// another plugin with tools of the same names does not inherit it. Audited.
+    /// Removes an installed plugin: its folder, its tools and their grants, so that another plugin with the same
+    /// tool names does not inherit the grants. Audited.
     ///
     /// # Errors
     /// [`ApiError::NotFound`], [`ApiError::Conflict`] for a plugin that was not installed.
@@ -283,7 +282,7 @@ impl Gateway {
     }
 }
 
-/// Loads the one plugin below `staging` in a host of its own, which is dropped again.
+/// Test-loads the one plugin below `staging` in a temporary host.
 async fn tried(config: &HostConfig, staging: &Path, source: &Path) -> Result<Plugin, ApiError> {
     let trial = ToolHost::new(config.clone()).map_err(api_error)?;
     let mut found = trial.discover(staging).await;
@@ -298,7 +297,7 @@ async fn tried(config: &HostConfig, staging: &Path, source: &Path) -> Result<Plu
         .ok_or_else(|| ApiError::invalid(format!("{} holds no manifest.toml", source.display())))
 }
 
-/// Copies plain files and folders, to disk.
+/// Copies regular files and folders, and syncs them to disk.
 fn copy_folder(from: &Path, to: &Path) -> Result<(), CopyError> {
     let mut left = (MAX_ENTRIES, MAX_BYTES);
     copy_into(from, to, MAX_DEPTH, &mut left)
@@ -326,7 +325,7 @@ fn copy_into(
         }
         let (path, target) = (entry.path(), to.join(entry.file_name()));
         left.0 = left.0.checked_sub(1).ok_or(CopyError::TooLarge)?;
-        // Of the entry itself: links are not followed.
+        // The type of the entry itself: symlinks are not followed.
         let kind = entry.file_type().map_err(at(&path))?;
         if kind.is_dir() {
             copy_into(&path, &target, depth - 1, left)?;

@@ -41,7 +41,7 @@ fn script(data_dir: &Path, parameters: &Value) -> Result<(Skill, PathBuf), ToolE
 }
 
 impl Gateway {
-    /// Reads the skill folders again. Of two skills with one name the first counts.
+    /// Rescans the skill folders. If two skills have the same name, the first wins.
     pub fn refresh_skills(&self) {
         let mut tools: Vec<Arc<dyn NativeTool>> = usable(&self.data_dir)
             .map(|skill| Arc::new(ReadSkill(skill)) as _)

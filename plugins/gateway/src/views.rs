@@ -32,7 +32,7 @@ pub(crate) fn view(spec: ToolSpec, allowed: Option<bool>) -> Tool {
     }
 }
 
-/// Why a tool cannot be registered. No other service is to blame for a module that is none.
+/// The API error for a failed registration. An invalid module is the caller's error, not an upstream one.
 pub(crate) fn unusable(error: ToolError) -> ApiError {
     match api_error(error) {
         ApiError::Upstream(reason) => ApiError::invalid(reason),
@@ -63,7 +63,7 @@ pub fn api_error(error: ToolError) -> ApiError {
         ToolError::Advised { error, next } => api_error(*error).with_next(next),
         ToolError::Denied { reason } => ApiError::Forbidden(reason),
         ToolError::Conflict { reason } => ApiError::Conflict(reason),
-        // The tool ran and says in its own words why it cannot do this.
+        // The tool ran and gave its own reason for refusing the request.
         ToolError::Failed { message } => ApiError::invalid(message),
         ToolError::Timeout { .. } => ApiError::Timeout(error.to_string()),
         other => ApiError::Upstream(other.to_string()),

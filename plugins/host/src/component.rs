@@ -30,14 +30,15 @@ use crate::{
     wasm::{brief, read_module},
 };
 
-/// Components carry whole interpreters, so both limits are above those of core modules.
+/// Maximum size of a component file, in bytes. Components embed whole interpreters, so this and the memory limit
+/// are higher than for core modules.
 const MAX_FILE_BYTES: u64 = 64 << 20;
 const MAX_MEMORY_BYTES: usize = 256 << 20;
 const MAX_STDERR_BYTES: usize = 64 << 10;
 const SHOWN_STDERR_BYTES: usize = 300;
-/// Open files and streams of one instance.
+/// Maximum open files and streams per instance.
 const MAX_RESOURCES: usize = 256;
-/// After so much fuel a call lets other tasks run, and can be stopped.
+/// Units of fuel a call may use before it yields to other tasks and can be cancelled.
 const FUEL_PER_YIELD: u64 = 1_000_000;
 const EXPORT: &str = "call";
 
@@ -70,7 +71,7 @@ impl WasiView for Guest {
     }
 }
 
-/// The date that a plugin sees without the clock: always the start of 1970.
+/// The wall clock of a plugin without the `clock` power: always the Unix epoch.
 struct StoppedClock;
 
 impl HostWallClock for StoppedClock {

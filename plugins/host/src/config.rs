@@ -20,8 +20,8 @@ pub struct HostConfig {
     pub wasm_root: Vec<PathBuf>,
     /// Lets `wasm:///` addresses name any file of this machine. Default `false`.
     pub allow_any_path: bool,
-    /// Judges every address that HTTP tools connect to, after its name was resolved: the connection
-    /// goes to the very address that was judged. `None` (the default) lets all pass.
+    /// Checks every IP address that HTTP tools connect to, after DNS resolution. The connection uses exactly the
+    /// checked address. `None` (the default) allows all.
     pub address_check: Option<AddressCheck>,
     /// Which hosts [`Web`](crate::Web) may reach.
     pub egress: pagi_policy::Egress,
@@ -66,7 +66,7 @@ impl Default for HttpLimits {
     }
 }
 
-/// Limits of WebAssembly tools. All but the last two hold for one call.
+/// Limits of WebAssembly tools. All but the last two apply per call.
 #[derive(Debug, Clone)]
 pub struct WasmLimits {
     /// Units of fuel, roughly one per instruction. Default 2,000,000,000.

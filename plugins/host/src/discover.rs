@@ -1,6 +1,6 @@
 //! The scan of a plugin directory: each folder with a `manifest.toml` is one plugin.
 //!
-//! A plugin comes in whole or not at all, and a bad one never stops the others.
+//! A plugin is loaded completely or not at all, and a bad one never stops the others from loading.
 
 use crate::error::ToolError;
 use crate::host::{Entry, ToolHost, Transport, wasm_url};
@@ -35,7 +35,7 @@ pub struct LoadedPlugin {
     pub name: String,
     /// Version from the manifest.
     pub version: String,
-    /// What stands behind it.
+    /// How the plugin is implemented.
     pub plugin_type: PluginType,
     /// Its folder.
     pub dir: PathBuf,
@@ -59,8 +59,8 @@ pub struct FailedPlugin {
 impl ToolHost {
     /// Loads every plugin in `dir`, in order of folder names.
     ///
-    /// A plugin that was loaded before is replaced. Folders without a `manifest.toml` are passed
-    /// over, and a `dir` that does not exist holds no plugins.
+    /// A plugin that was loaded before is replaced. Folders without a `manifest.toml` are skipped, and a `dir`
+    /// that does not exist holds no plugins.
     pub async fn discover(&self, dir: &Path) -> Discovery {
         let mut found = Discovery::default();
         let folders = match folders(dir).await {
@@ -172,7 +172,7 @@ impl ToolHost {
         let powers = self.powers(folder);
         let entry = |tool: &ManifestTool| {
             let mut spec = tool_spec(manifest, tool.clone(), String::new());
-            // What it can do counts, not what it says of itself.
+            // The granted powers override the annotations that the plugin declares.
             spec.annotations.open_world |= powers.network || !powers.hosts.is_empty();
             spec.annotations.read_only &= powers.write.is_empty() && !spec.annotations.open_world;
             Entry::new(
@@ -263,8 +263,8 @@ fn tool_spec(manifest: &Manifest, tool: ManifestTool, plugin_url: String) -> Too
     }
 }
 
-/// Tools of the manifest, completed and followed by what the module registered. Where both speak
-/// of a tool, the manifest wins.
+/// The manifest's tools, with empty fields filled in from the module's registrations, followed by the tools that
+/// only the module registered. Where both describe a tool, the manifest wins.
 fn merge(described: &[ManifestTool], registered: Vec<RegisteredTool>) -> Vec<ManifestTool> {
     let mut tools = described.to_vec();
     for new in registered {
@@ -322,7 +322,7 @@ async fn read_manifest(path: &Path) -> Result<String, ToolError> {
     tokio::fs::read_to_string(path).await.map_err(io)
 }
 
-/// The real path of the module, which links must not lead out of the plugin folder.
+/// The canonical path of the module. Symlinks must not lead out of the plugin folder.
 async fn module_path(folder: &Path, inside: &Path) -> Result<PathBuf, ToolError> {
     let module = folder.join(inside);
     let io = |error: std::io::Error| ToolError::io(&module, &error);

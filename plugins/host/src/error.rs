@@ -27,7 +27,7 @@ pub enum ToolError {
     InvalidSpec {
         /// The name as given, even when the name is what is wrong.
         name: String,
-        /// Cause, for a person.
+        /// Human-readable cause.
         reason: String,
     },
     /// The parameters do not fit the tool's JSON Schema; nothing was sent to the tool.
@@ -38,7 +38,7 @@ pub enum ToolError {
         /// At least one entry; long lists are cut.
         violations: Vec<Violation>,
     },
-    /// The tool took longer than it may.
+    /// The call timed out.
     #[error("no answer within {after_ms} ms")]
     Timeout {
         /// The limit that was reached, in milliseconds.
@@ -62,7 +62,7 @@ pub enum ToolError {
         /// The limit, in bytes.
         max_bytes: u64,
     },
-    /// The module is not WebAssembly or does not keep to the ABI.
+    /// The module is not WebAssembly or does not follow the ABI.
     #[error("the plugin breaks the plugin ABI: {reason}")]
     BadGuest {
         /// What is missing or wrong.
@@ -102,16 +102,16 @@ pub enum ToolError {
         /// The rule.
         reason: String,
     },
-    /// Somebody else changed what the tool was to change.
+    /// Someone else modified the data that the tool was about to change.
     #[error("{reason}")]
     Conflict {
-        /// What the tool says.
+        /// The tool's error message.
         reason: String,
     },
     /// `manifest.toml` is unusable.
     #[error("the manifest is invalid: {reason}")]
     InvalidManifest {
-        /// The reason, for a person.
+        /// Human-readable cause.
         reason: String,
     },
     /// A file of the plugin cannot be read.
@@ -125,15 +125,15 @@ pub enum ToolError {
     /// The tool itself reports that it failed.
     #[error("{message}")]
     Failed {
-        /// What it says.
+        /// The tool's error message.
         message: String,
     },
-    /// Another error, with the next step that the tool names.
+    /// Another error, with the tool's advice on what to do next.
     #[error("{error}; {next}")]
     Advised {
         /// What went wrong.
         error: Box<ToolError>,
-        /// What the user does about it.
+        /// What the user should do about it.
         next: String,
     },
 }
@@ -173,7 +173,7 @@ impl ToolError {
         }
     }
 
-    /// A failure reported by a tool in its own words.
+    /// A failure with a message from the tool itself.
     pub fn failed(message: impl Into<String>) -> Self {
         Self::Failed {
             message: message.into(),

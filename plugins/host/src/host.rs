@@ -23,7 +23,7 @@ struct Inner {
     config: HostConfig,
     web: Web,
     components: Arc<ComponentRuntime>,
-    /// What plugins were granted, by their folders.
+    /// The powers granted to each plugin, keyed by its folder.
     powers: Mutex<BTreeMap<PathBuf, Powers>>,
     wasm: WasmRuntime,
     /// Held only to look up or swap entries, never across an await.
@@ -35,10 +35,10 @@ type Tools = BTreeMap<String, Arc<Entry>>;
 /// A tool ready to be called.
 pub(crate) struct Entry {
     spec: ToolSpec,
-    /// A native tool's is compiled at its first call.
+    /// The compiled parameter schema. For a native tool it is compiled at the first call.
     schema: OnceLock<Result<Schema, ToolError>>,
     transport: Transport,
-    /// Why the last call did not reach it.
+    /// Why the last call could not reach the tool, if it could not.
     unreachable: Mutex<Option<String>>,
 }
 
@@ -52,7 +52,7 @@ pub(crate) enum Transport {
 impl ToolHost {
     /// An empty host.
     ///
-    /// Chooses the cryptography of the TLS library for the process if nobody has yet.
+    /// Installs the process-wide TLS crypto provider if none is installed yet.
     ///
     /// # Errors
     /// [`ToolError::Failed`] if the HTTP client or the WebAssembly engine cannot be set up.
@@ -72,8 +72,8 @@ impl ToolHost {
     /// Adds a tool of this node.
     ///
     /// # Errors
-    /// [`ToolError::InvalidSpec`] for a bad name, [`ToolError::Denied`] if the name is taken. A bad schema shows at
-    /// the first call.
+    /// [`ToolError::InvalidSpec`] for a bad name, [`ToolError::Denied`] if the name is taken. A bad schema is only
+    /// reported at the first call.
     pub fn register_native(&self, tool: Arc<dyn NativeTool>) -> Result<(), ToolError> {
         let mut spec = tool.spec();
         spec.source = ToolSource::Native;
@@ -81,13 +81,14 @@ impl ToolHost {
         self.insert(vec![entry])
     }
 
-    /// Takes a native tool away, for one that is offered only while it has a use.
+    /// Removes a native tool. Meant for tools that are offered only while they are useful.
     pub fn remove_native(&self, name: &str) {
         self.write()
             .retain(|held, entry| held != name || entry.spec.source != ToolSource::Native);
     }
 
-    /// Puts the tools of a server, or the skills, in place of those it had. Gives why some cannot be used: the others can.
+    /// Replaces all tools from `source`, such as a server or the skills. Returns an error for each rejected tool;
+    /// the others are registered.
     pub fn replace_source(
         &self,
         source: &ToolSource,
@@ -170,7 +171,7 @@ impl ToolHost {
         self.read().get(name).map(|entry| entry.spec.clone())
     }
 
-    /// Whether a tool says that it changes nothing.
+    /// Whether a tool is annotated as read-only.
     #[must_use]
     pub fn says_read_only(&self, name: &str) -> bool {
         self.entry(name)
@@ -266,7 +267,7 @@ impl ToolHost {
             .clone()
     }
 
-    /// How many tools their last call did not reach.
+    /// The number of tools that were unreachable at their last call.
     #[must_use]
     pub fn count_unreachable(&self) -> usize {
         self.read()
@@ -285,7 +286,7 @@ impl ToolHost {
         }
     }
 
-    /// Whether a tool says something in public.
+    /// Whether a tool posts publicly.
     #[must_use]
     pub fn publishes(&self, name: &str) -> bool {
         self.entry(name).is_ok_and(
@@ -312,13 +313,13 @@ impl ToolHost {
             .unwrap_or_default()
     }
 
-    /// Its settings.
+    /// The host's settings.
     #[must_use]
     pub fn config(&self) -> &HostConfig {
         &self.inner.config
     }
 
-    /// The web, as far as the egress rules allow.
+    /// The HTTP client that enforces the egress rules.
     #[must_use]
     pub fn web(&self) -> &Web {
         &self.inner.web
@@ -385,7 +386,7 @@ impl ToolHost {
         &self.inner.wasm
     }
 
-    /// Puts all tools of a plugin in place of those it had, or none of them.
+    /// Replaces all tools of a plugin atomically: on error nothing changes.
     pub(crate) fn replace_plugin(
         &self,
         plugin: &str,

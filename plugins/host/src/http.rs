@@ -1,9 +1,9 @@
 //! The HTTP transport: one POST of the parameters, one JSON answer.
 //!
-//! No proxies, no redirects, and a bounded read of the answer. A call is repeated only where
-//! that is safe: when the connection was never made, or when the tool says that repeating it
-//! does no harm ([`Annotations::repeatable`](crate::Annotations::repeatable)) and the failure
-//! looks passing (502, 503, 504, a broken connection).
+//! No proxies, no redirects, and a bounded read of the answer. A call is retried only when that is safe: when the
+//! connection was never made, or when the tool is annotated as safe to repeat
+//! ([`Annotations::repeatable`](crate::Annotations::repeatable)) and the failure looks transient (502, 503, 504, a
+//! broken connection).
 
 use crate::config::HttpLimits;
 use crate::error::{ToolError, excerpt};
@@ -24,7 +24,7 @@ pub(crate) fn client(
         .map_err(|error| ToolError::failed(format!("no HTTP client: {}", causes(&error))))
 }
 
-/// Judges the address in `url`, where it holds one rather than a name.
+/// Checks the host of `url` if it is an IP address rather than a name.
 ///
 /// # Errors
 /// [`ToolError::Denied`].
@@ -68,9 +68,9 @@ pub(crate) async fn post(
 enum Fate {
     /// No connection was made, so the tool never saw it.
     NeverSent,
-    /// The tool may or may not have acted on it, and a new attempt may fare better.
+    /// The tool may or may not have acted on the request, and a retry may succeed.
     Unclear,
-    /// Trying again would give the same.
+    /// A retry would fail the same way.
     Final,
 }
 

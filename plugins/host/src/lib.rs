@@ -1,9 +1,9 @@
 //! The gateway between a node and its tools.
 //!
-//! A [`ToolHost`] holds every tool a twin may call, whatever stands behind it: Rust code of this
-//! node ([`NativeTool`]), an HTTP service, or a function of a WebAssembly module. Callers see one
-//! [`ToolSpec`] and one [`ToolHost::execute`]; the host checks the parameters against the tool's
-//! JSON Schema, applies time and size limits, and turns every failure into a [`ToolError`].
+//! A [`ToolHost`] holds every tool a twin may call, however it is implemented: Rust code of this node
+//! ([`NativeTool`]), an HTTP service, or a function of a WebAssembly module. Callers see one [`ToolSpec`] and one
+//! [`ToolHost::execute`]; the host checks the parameters against the tool's JSON Schema, applies time and size
+//! limits, and turns every failure into a [`ToolError`].
 //!
 //! Where things are:
 //!

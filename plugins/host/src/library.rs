@@ -9,7 +9,7 @@ use std::{
     process::ExitCode,
 };
 
-/// The first argument by which the program knows that it is this process.
+/// The first command-line argument that makes the program act as the library loader.
 pub(crate) const ARGUMENT: &str = "--call-plugin-library";
 
 /// Makes the call if this process was started for one. A program that hosts plugins calls this first in `main`.

@@ -25,7 +25,7 @@ use std::path::{Component, Path, PathBuf};
 
 const MOST_TOOLS: usize = 256;
 
-/// What stands behind a plugin.
+/// How a plugin is implemented.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PluginType {
@@ -46,7 +46,7 @@ pub struct Manifest {
     pub name: String,
     /// Its version; not interpreted.
     pub version: String,
-    /// What stands behind it.
+    /// How the plugin is implemented.
     pub plugin_type: PluginType,
     /// Module file, relative to the plugin folder, without `..`.
     pub wasm_path: PathBuf,

@@ -74,7 +74,8 @@ impl Runner for ProcessPlugin {
 /// Runs a program with `input` and returns its standard output. Dropping the future kills all that it started.
 ///
 /// # Errors
-/// [`ToolError::Failed`] with its last words unless it exits with 0, [`ToolError::ResponseTooLarge`] beyond 1 MiB.
+/// [`ToolError::Failed`] with the end of its standard error unless it exits with 0.
+/// [`ToolError::ResponseTooLarge`] for more than 1 MiB of output.
 pub async fn run_program(mut command: Command, input: &[u8]) -> Result<Vec<u8>, ToolError> {
     let program = Path::new(command.as_std().get_program())
         .display()

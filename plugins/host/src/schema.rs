@@ -66,8 +66,8 @@ impl Schema {
     }
 }
 
-/// Leaves out patterns that look ahead or back, as zod writes one for every e-mail address: no engine runs
-/// them in linear time, and the tool checks them itself.
+/// Removes patterns with look-ahead or look-behind, such as the one zod generates for e-mail addresses. No engine
+/// runs them in linear time, and the tool checks them itself.
 fn drop_look_around(schema: &mut Value) {
     let looks = |pattern: &str| {
         ["(?=", "(?!", "(?<=", "(?<!"]

@@ -1,4 +1,4 @@
-//! What a tool looks like from outside, and the rules its name, address and endpoint keep to.
+//! The public description of a tool, and the rules for its name, address and endpoint.
 
 use crate::ToolError;
 use async_trait::async_trait;
@@ -35,11 +35,10 @@ pub struct ToolSpec {
     /// Twin that registered the tool and may call it without a grant; `None` opens it to every twin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner_twin: Option<String>,
-    /// How the tool came here. Set by the host; what a registration says here is ignored.
+    /// Where the tool came from. Set by the host; a value given in a registration is ignored.
     #[serde(default)]
     pub source: ToolSource,
-    /// What people say when they want it. A planner finds a tool by requests like these better than by its
-    /// description.
+    /// Example user requests for this tool. A planner matches a tool better by these than by its description.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     pub examples: Examples,
 }
@@ -64,7 +63,7 @@ impl ToolSpec {
         }
     }
 
-    /// The same spec with the requests that a table has for it, as [`Examples::in_table`] reads them.
+    /// The same spec with its example requests from `table`, parsed by [`Examples::in_table`].
     #[must_use]
     pub fn with_examples(mut self, table: &'static str) -> Self {
         self.examples = Examples::in_table(table, &self.name);
@@ -90,7 +89,7 @@ pub struct Annotations {
     /// Changes nothing.
     #[serde(default)]
     pub read_only: bool,
-    /// A repeated call has no further effect, so the host may repeat one that broke off.
+    /// A repeated call has no further effect, so the host may retry an interrupted one.
     #[serde(default)]
     pub idempotent: bool,
     /// Talks to the world outside this node.
@@ -99,7 +98,7 @@ pub struct Annotations {
 }
 
 impl Annotations {
-    /// Whether a call may be sent again when its fate is unknown.
+    /// Whether a call may be retried when its outcome is unknown.
     #[must_use]
     pub fn repeatable(self) -> bool {
         self.read_only || self.idempotent
@@ -122,7 +121,7 @@ pub enum ToolSource {
         /// Its version, as the manifest writes it.
         version: String,
     },
-    /// Of a first-party plugin that is a program of its own.
+    /// Provided by a bridge: a first-party plugin that runs as a separate program.
     Bridge {
         /// Name of the plugin.
         name: String,
@@ -134,7 +133,7 @@ pub enum ToolSource {
     },
     /// An Agent Skill.
     Skill,
-    /// Of a server that runs beside the node, such as an MCP server.
+    /// Provided by a server that runs outside the node, such as an MCP server.
     Server {
         /// Name of the server.
         name: String,
@@ -160,10 +159,10 @@ impl Caller {
 /// A tool written in Rust as part of the node.
 #[async_trait]
 pub trait NativeTool: Send + Sync {
-    /// What to register; asked for once.
+    /// The spec to register. Called once.
     fn spec(&self) -> ToolSpec;
 
-    /// How long a call may take, if not as long as any other.
+    /// The timeout for a call, if it differs from the host's default.
     fn timeout(&self) -> Option<std::time::Duration> {
         None
     }
@@ -173,20 +172,19 @@ pub trait NativeTool: Send + Sync {
         Vec::new()
     }
 
-    /// Whether a call says something in public, which cannot be taken back.
+    /// Whether a call posts publicly, which cannot be undone.
     fn publishes(&self) -> bool {
         false
     }
 
-    /// Runs the tool. The parameters already fit the schema, and the host drops the call when
-    /// its time is over.
+    /// Runs the tool. The parameters already match the schema. The host drops the future on timeout.
     ///
     /// # Errors
     /// Whatever the tool reports, [`ToolError::Failed`] if nothing fits better.
     async fn call(&self, caller: &Caller, parameters: Value) -> Result<Value, ToolError>;
 }
 
-/// Where a registered tool is reached, checked.
+/// The validated location of a registered tool.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Target {
     /// Address to post to.
@@ -295,7 +293,7 @@ fn http_target(spec: &ToolSpec, base: &Url) -> Result<Url, ToolError> {
             ToolError::invalid_spec(&spec.name, format!("endpoint is no path: {error}"))
         })?
     };
-    // The endpoint is text of the registrant; it must not lead to another server.
+    // The endpoint is untrusted input from the registrant; it must not lead to another server.
     if joined.origin() != base.origin() || joined.fragment().is_some() {
         return Err(ToolError::invalid_spec(
             &spec.name,

@@ -14,14 +14,14 @@ const MAX_PAGE_BYTES: usize = 2 << 20;
 /// An HTTP client that reaches only what the egress rules allow.
 #[derive(Clone, Debug)]
 pub struct Web {
-    /// Made at its first use, since it reads all certificates of the system.
+    /// Built on first use, because building it reads all system certificates.
     client: Arc<OnceLock<Result<Client, ToolError>>>,
     egress: Egress,
     limits: HttpLimits,
     address_check: Option<AddressCheck>,
 }
 
-/// What an address answered.
+/// The response to a GET request.
 #[derive(Debug)]
 pub struct Page {
     /// The address after all redirects.

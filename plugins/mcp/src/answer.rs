@@ -4,7 +4,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use pagi_plugin_host::ToolError;
 use serde_json::{Value, json};
 
-/// A longer result is stored as a file.
+/// Maximum size of an inline result, in bytes. A longer result is stored as a file.
 pub(crate) const MAX_RESULT_BYTES: usize = 256 * 1024;
 const MAX_FILES: usize = 64;
 
@@ -41,8 +41,8 @@ pub(crate) fn take_files(result: &mut Value) -> Result<Vec<(Value, Vec<u8>)>, To
 
 /// The answer, or why the tool failed.
 ///
-/// Servers say the same in several forms: structured, as text, as JSON in a text. The structured one counts, unless
-/// there are `files`: then it holds them a second time.
+/// Servers return the same result in several forms: structured, as text, or as JSON in a text. The structured form
+/// wins, unless there are `files`, which it would duplicate.
 pub(crate) fn read(mut answer: Value, files: Vec<Value>) -> Result<Value, ToolError> {
     let blocks = answer["content"].as_array().into_iter().flatten();
     let texts = blocks.filter_map(|block| {
@@ -73,7 +73,7 @@ pub(crate) fn read(mut answer: Value, files: Vec<Value>) -> Result<Value, ToolEr
     )
 }
 
-/// Servers put what is no object into one of its own.
+/// Unwraps `{"result": …}`, in which servers wrap values that are not objects.
 fn unwrapped(value: Value) -> Value {
     match value {
         Value::Object(mut fields) if fields.len() == 1 && fields.contains_key("result") => {

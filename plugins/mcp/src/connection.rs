@@ -1,4 +1,4 @@
-//! One connection to a server: the handshake, requests with their time limits, and what the server sends unasked.
+//! One connection to a server: the handshake, requests with their timeouts, and server-initiated messages.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,16 +23,16 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::{Host, McpFault, Server, http, process::Process};
 
 pub(crate) const MAX_MESSAGE_BYTES: usize = 8 * 1024 * 1024;
-/// The first start may have to download the server.
+/// Timeout for the handshake. The first start may have to download the server.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const DEFAULT_SILENCE_S: u64 = 60;
-/// How often one call may come back for more input.
+/// Maximum rounds in which one call may ask for more input.
 const MAX_INPUT_ROUNDS: usize = 10;
-/// So many questions of one server can wait for the user.
+/// Maximum questions per server that may wait for the user at once.
 const MAX_QUESTIONS: usize = 2;
 const MAX_QUESTION_BYTES: usize = 32 * 1024;
 const RESUBSCRIBE_PAUSE: Duration = Duration::from_secs(30);
-/// What Python says when a server uses something that `mcp` 2 has removed.
+/// Python error messages that show a server uses an API removed in `mcp` 2.
 const WRITTEN_FOR_MCP_1: [&str; 4] = [
     "No module named 'mcp.",
     "' from 'mcp'",
@@ -40,7 +40,7 @@ const WRITTEN_FOR_MCP_1: [&str; 4] = [
     "'Server' object has no attribute",
 ];
 
-/// Takes what a server sends unasked.
+/// Handles requests and notifications from the server.
 pub(crate) struct Listener {
     name: String,
     host: Arc<dyn Host>,
@@ -125,7 +125,7 @@ type Service = RunningService<RoleClient, Arc<Listener>>;
 pub(crate) struct Connection {
     pub(crate) service: Service,
     pub(crate) stderr: StderrTail,
-    /// What it listed last.
+    /// The tools that the server last listed.
     pub(crate) tools: Mutex<Option<Vec<crate::Described>>>,
     /// How long a request may go without answer or progress.
     silence: Duration,
@@ -210,7 +210,7 @@ impl Connection {
             .map_err(|_| self.timed_out())??)
     }
 
-    /// Calls a tool, and answers the questions it comes back with (revision 2026-07-28).
+    /// Calls a tool, and answers its requests for more input (revision 2026-07-28).
     pub(crate) async fn call(
         &self,
         mut call: CallToolRequestParams,
@@ -244,7 +244,7 @@ impl Connection {
         Err(ToolError::failed("the tool keeps asking for more input").into())
     }
 
-    /// Calls a tool that runs only as a task of revision 2025-11-25, which the SDK no longer knows.
+    /// Calls a tool that runs only as a task of revision 2025-11-25, which the SDK no longer supports.
     async fn call_as_task(&self, call: &CallToolRequestParams) -> Result<CallToolResult, McpFault> {
         let send = async |method: &str, params| {
             Ok::<_, McpFault>(json!(
@@ -281,13 +281,13 @@ impl Connection {
                     break result.map_err(McpFault::from);
                 }
                 _ = progress.changed() => {}
-                // The time that the user takes to answer is not the server's.
+                // Do not time out while a question is waiting for the user.
                 () = sleep(self.silence) => if listener.questions.available_permits() == MAX_QUESTIONS {
                     break Err(self.timed_out());
                 },
             }
         };
-        // Silently, since another call's end is no progress of those that still wait.
+        // Clear without notifying: the end of this call is not progress for the calls that still wait.
         listener.progress.send_if_modified(|report| {
             *report = None;
             false
@@ -296,7 +296,8 @@ impl Connection {
     }
 }
 
-/// Whether a call was refused for not being a task. The SDK drops the tool's `execution` field, which says so before.
+/// Whether a call was refused for not being a task. The tool's `execution` field would show this in advance, but
+/// the SDK drops it.
 fn needs_task(answer: &Result<ServerResult, McpFault>) -> bool {
     let refusal = match answer {
         Ok(ServerResult::CallToolResult(result)) if result.is_error == Some(true) => {
@@ -308,7 +309,7 @@ fn needs_task(answer: &Result<ServerResult, McpFault>) -> bool {
     refusal.contains("requires task augmentation")
 }
 
-/// Tells the server when nobody waits for a request any more.
+/// Sends the server a cancellation when the caller drops a request.
 struct CancelOnDrop(Option<(Peer<RoleClient>, RequestId)>);
 
 impl Drop for CancelOnDrop {

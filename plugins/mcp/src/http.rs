@@ -24,7 +24,7 @@ use crate::{Host, McpFault, Server, session::SessionClient};
 
 const CALLBACK_PATH: &str = "/callback";
 const MAX_REQUEST_BYTES: u64 = 16 * 1024;
-/// Browsers open spare connections that stay silent.
+/// Timeout for reading a login callback request. Browsers open spare connections that send nothing.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What is stored of a login. The SDK's own record lacks the client secret, which a refresh needs.
@@ -32,7 +32,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 struct Saved {
     url: String,
     client_secret: Option<String>,
-    /// The `WWW-Authenticate` header that led to it, the only place where some servers name their metadata.
+    /// The `WWW-Authenticate` header that triggered the login. Some servers name their metadata only there.
     challenge: Option<String>,
     credentials: StoredCredentials,
 }
@@ -56,7 +56,7 @@ impl Vault {
         }
     }
 
-    /// The login, unless it was for another address of the same name.
+    /// The stored login, unless it was made when this server name had another URL.
     fn saved(&self) -> Option<Saved> {
         let saved: Saved = serde_json::from_value(self.host.login(&self.server)?).ok()?;
         (saved.url == self.url).then_some(saved)
@@ -95,7 +95,7 @@ impl From<AuthError> for McpFault {
     }
 }
 
-/// Holds the addresses that a server names for its login to the egress rules.
+/// Applies the egress rules to the OAuth URLs that a server names.
 struct Guarded<C>(Arc<dyn Host>, C);
 
 impl<C: OAuthHttpClient> OAuthHttpClient for Guarded<C> {
@@ -174,7 +174,7 @@ impl Login {
         let found = manager.resolve_metadata_from_challenge(challenge).await?;
         manager.set_metadata(found.metadata);
         let mut vault = Vault::of(server, url);
-        // A login for more rights keeps those that were granted before.
+        // A login for more scopes keeps those that were granted before.
         let mut scopes = manager.select_initial_scopes(&[]).await;
         scopes.extend(
             vault

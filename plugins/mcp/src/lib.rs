@@ -39,7 +39,7 @@ pub trait Host: Send + Sync {
     async fn ask(&self, server: &str, question: Question) -> Option<Value>;
     /// Stores a file and returns its CID.
     async fn store_file(&self, bytes: Vec<u8>) -> Result<String, ToolError>;
-    /// The server has other tools now.
+    /// Called with the server's current tools, which may have changed.
     async fn tools_changed(&self, server: &Arc<Server>, tools: Vec<Described>);
     /// What [`Host::save_login`] stored for a server.
     fn login(&self, server: &str) -> Option<Value>;

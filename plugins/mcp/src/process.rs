@@ -33,7 +33,7 @@ const CACHES: [(&str, &str); 3] = [
 ];
 /// How long a server has to exit after its input was closed.
 const EXIT_GRACE: Duration = Duration::from_secs(2);
-/// A server that writes more lines or bytes within [`FLOOD_WINDOW`] is cut off.
+/// Maximum lines a server may write within [`FLOOD_WINDOW`]. Exceeding this or the byte limit disconnects it.
 const FLOOD_LINES: usize = 50_000;
 const FLOOD_BYTES: usize = 32 * MAX_MESSAGE_BYTES;
 const FLOOD_WINDOW: Duration = Duration::from_secs(10);
@@ -52,7 +52,7 @@ pub(crate) fn is_sandboxed(launch: &Launch) -> bool {
     launch.url.is_none() && !launch.no_sandbox && Sandbox::is_available()
 }
 
-/// A server may change the folders in its arguments. Variables such as PATH name folders that it must not.
+/// A server may write to folders named in its arguments, but not to those in variables such as PATH.
 pub(crate) fn sandbox(launch: &Launch, data_dir: &Path) -> Sandbox {
     let cwd = launch.cwd.clone().unwrap_or_default();
     let words = launch.args.iter();
@@ -76,7 +76,7 @@ pub(crate) fn sandbox(launch: &Launch, data_dir: &Path) -> Sandbox {
 impl Process {
     pub(crate) fn start(name: &str, launch: &Launch, data_dir: &Path) -> io::Result<Self> {
         let mut command = pagi_sandbox::command(&launch.command);
-        // Asking for no network where that cannot be enforced is an error, not a wish.
+        // If `no_network` cannot be enforced, fail rather than ignore it.
         if is_sandboxed(launch) || launch.no_network {
             let own = data_dir.join("mcp").join(name);
             std::fs::create_dir_all(&own)?;
@@ -118,12 +118,12 @@ impl Process {
         })
     }
 
-    /// The pipes, on loan: a failed handshake drops its transport, and the next needs the same process.
+    /// Lends out the pipes. A failed handshake drops its transport, and the next attempt needs the same process.
     pub(crate) async fn transport(&self) -> Lent {
         Lent(self.pipes.clone().lock_owned().await)
     }
 
-    /// Gives it a moment to exit, then kills what is left.
+    /// Waits briefly for the server to exit, then kills its process group.
     pub(crate) async fn end(mut self) {
         let _ = tokio::time::timeout(EXIT_GRACE, self.child.wait()).await;
         drop(self.group);
@@ -151,7 +151,7 @@ impl Transport<RoleClient> for Lent {
     }
 }
 
-/// Standard output that fails when it never stops, and lets other tasks run between reads.
+/// Wraps a server's standard output: fails if the server floods it, and yields to other tasks between reads.
 pub(crate) struct FloodGuard {
     stdout: ChildStdout,
     since: Instant,

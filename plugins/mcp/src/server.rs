@@ -1,4 +1,4 @@
-//! The life of one MCP server: connected when needed, ended when idle, retried with growing pauses.
+//! The lifecycle of one MCP server: connected on demand, stopped when idle, restarted with exponential backoff.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
@@ -19,13 +19,13 @@ use crate::{
     tool::{self, Described},
 };
 
-/// A server that was not used for so long is ended. Longer than any call may take.
+/// Idle time after which a server is stopped. Longer than any call may take.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(660);
-/// Servers announce one change several times, so the list is read after this pause.
+/// Delay before a changed tool list is fetched, since servers announce one change several times.
 const LIST_CHANGE_DELAY: Duration = Duration::from_millis(500);
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The pause before the next start. A single crash costs none.
+/// The backoff before the next start. There is none after a single crash.
 fn restart_pause(failures: u32) -> Duration {
     Duration::from_secs(failures.checked_sub(2).map_or(0, |more| 1 << more.min(5)))
 }
@@ -37,7 +37,7 @@ struct State {
     /// Failures in a row.
     failures: u32,
     fault: Option<(Instant, McpFault)>,
-    /// One of its tools cannot ask the user at revision 2026-07-28.
+    /// Set when a tool could not ask the user under MCP revision 2026-07-28, so an older revision is needed.
     needs_initialize: bool,
     login: Option<(String, AbortOnDropHandle<()>)>,
 }
@@ -83,8 +83,9 @@ impl Server {
 
     /// Whether `initialize` is tried before `server/discover`.
     ///
-    /// A process keeps the revision of its first request, and older ones can die of `server/discover`. Over HTTP
-    /// the newest revision goes first, since its servers require `_meta` in every request.
+    /// A process keeps the protocol revision of its first request, and older servers can crash on
+    /// `server/discover`. Over HTTP the newest revision goes first, since its servers require `_meta` in every
+    /// request.
     pub(crate) fn prefers_initialize(&self) -> bool {
         self.launch.url.is_none() || self.state().needs_initialize
     }
@@ -100,7 +101,7 @@ impl Server {
         process::sandbox(&self.launch, &self.host.data_dir()).describe()
     }
 
-    /// How it is doing, without its tools.
+    /// The server's status, without its tools.
     #[must_use]
     pub fn view(&self) -> McpServer {
         let (launch, state) = (&self.launch, self.state());
@@ -135,8 +136,8 @@ impl Server {
         }
     }
 
-    /// Reads its tools without any restart pause. If it wants a login, one begins ([`McpServer::login_url`]) and
-    /// this returns `None`; the tools then go to [`Host::tools_changed`].
+    /// Lists the server's tools, skipping the restart backoff. If the server requires a login, starts one
+    /// ([`McpServer::login_url`]) and returns `None`; the tools then go to [`Host::tools_changed`].
     ///
     /// # Errors
     /// [`McpFault`].
@@ -144,7 +145,7 @@ impl Server {
         self.state().failures = 0;
         let before = self.state().fault.clone();
         let listed = match before {
-            // A call may need more rights than the list does.
+            // A tool call may need more permissions than listing the tools does.
             Some((_, fault @ McpFault::LoginRequired { .. })) => Err(fault),
             _ => self.tools().await,
         };
@@ -182,7 +183,7 @@ impl Server {
         Ok(tools)
     }
 
-    /// Calls a tool. A call whose fate is unknown is not repeated.
+    /// Calls a tool. A call whose outcome is unknown is not retried.
     pub(crate) async fn call(
         self: &Arc<Self>,
         wanted: &Described,
@@ -212,7 +213,7 @@ impl Server {
         self.settle(&connection, position, result).await
     }
 
-    /// Notes how a request went, and adds to a failure what the server wrote since `position`.
+    /// Records the outcome of a request. A failure gets the server's standard error since `position` appended.
     async fn settle<T>(
         &self,
         connection: &Arc<Connection>,
@@ -262,7 +263,7 @@ impl Server {
         state.fault = Some((Instant::now(), fault.clone()));
     }
 
-    /// Ends the connection, and the process with all that it started.
+    /// Closes the connection, and stops the process and its children.
     pub async fn end(&self) {
         self.state().login = None;
         let connection = self.state().connection.take();

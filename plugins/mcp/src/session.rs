@@ -1,6 +1,6 @@
 //! Recognises a lost session in the ways real servers report it, so that the SDK opens a new one.
 //!
-//! The SDK knows only status 404, and waits in vain after an error that lacks the request's id.
+//! The SDK recognises only status 404, and hangs after an error that lacks the request's id.
 
 use std::{collections::HashMap, sync::Arc};
 

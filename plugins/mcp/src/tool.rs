@@ -1,4 +1,4 @@
-//! A tool of an MCP server as one of the node's.
+//! Exposes a tool of an MCP server as a tool of the node.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,14 +16,14 @@ use crate::{
     connection::{Connection, MAX_MESSAGE_BYTES},
 };
 
-/// More of a description is cut: some servers write whole manuals.
+/// Maximum length of a tool description, in bytes. The rest is cut: some servers write whole manuals.
 const LONGEST: usize = 2000;
 const MAX_TOOLS: usize = 500;
 const MAX_PAGES: usize = 500;
 /// The longest a call may take, however much progress it reports.
 const CALL_TIMEOUT: Duration = Duration::from_secs(590);
 
-/// What stands behind a tool. Resources and prompts are offered as one tool each, so the same rules hold for them.
+/// The MCP feature behind a tool. Resources and prompts are offered as one tool each, so the same rules apply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Kind {
@@ -36,14 +36,15 @@ enum Kind {
 /// A tool as its server describes it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Described {
-    /// Its name there.
+    /// The tool's name on the server.
     pub name: String,
     /// What it does.
     #[serde(default)]
     pub description: String,
     /// JSON Schema of its parameters.
     pub parameters: Value,
-    /// The server says that it changes nothing. That is a hint, and speaks of the server's subject.
+    /// The server claims that the tool changes nothing. This is only a hint, about the data that the server
+    /// manages.
     #[serde(default)]
     pub read_only: bool,
     #[serde(default)]
@@ -154,7 +155,7 @@ pub(crate) async fn list(connection: &Connection) -> Result<Vec<Described>, McpF
         })
     };
     let text = json!({"type": "string"});
-    // Many servers declare both and have neither.
+    // Many servers declare resources and prompts but have neither.
     if offers.resources.is_some()
         && (connection
             .briefly(service.list_resources(None))

@@ -1,6 +1,7 @@
 //! Starts other people's programs with a clean environment and, on Linux, under Landlock and seccomp.
 //!
-//! [`command`] prepares the program, [`Sandbox::apply`] limits it, [`StderrTail`] keeps its last words for errors.
+//! [`command`] prepares the program, [`Sandbox::apply`] limits it, and [`StderrTail`] keeps the end of its
+//! standard error for error messages.
 
 #[cfg(target_os = "linux")]
 mod linux;
@@ -66,13 +67,13 @@ pub struct Sandbox {
     pub shares_temp: bool,
     /// It may open network sockets.
     pub network: bool,
-    /// Most heap memory of each process, bytes.
+    /// Maximum heap memory per process, in bytes.
     pub max_memory_bytes: Option<u64>,
 }
 
 impl Sandbox {
-    /// For a program that runs on the user's own interpreters and settings. It reads all but `data_dir` and the usual
-    /// folders of keys, changes only `write` and temporary files, and has the network.
+    /// For a program that uses the user's own interpreters and settings. It may read everything except `data_dir`
+    /// and the usual key folders, write only to `write` and temporary files, and use the network.
     #[must_use]
     pub fn for_user_program(data_dir: &Path, write: Vec<PathBuf>) -> Self {
         let home = std::env::home_dir().unwrap_or_default();

@@ -19,7 +19,7 @@ use tokio::process::Command;
 
 use crate::Sandbox;
 
-/// Older kernels enforce as much of it as they know.
+/// The Landlock ABI requested. Older kernels enforce the part that they support.
 const LANDLOCK_ABI: ABI = ABI::V9;
 
 /// System calls that no tool needs. `io_uring` could open sockets past this filter.
@@ -145,7 +145,7 @@ fn file_rules(sandbox: &Sandbox) -> Result<RulesetCreated, RulesetError> {
         ))
 }
 
-/// The largest trees in `path` that hold nothing hidden.
+/// The largest subtrees of `path` that contain no `hidden` path.
 fn without(path: &Path, hidden: &[PathBuf]) -> Vec<PathBuf> {
     if path.is_symlink() || hidden.iter().any(|one| one == path) {
         return Vec::new();
@@ -190,12 +190,12 @@ fn call_filter(sandbox: &Sandbox) -> Result<BpfProgram, BackendError> {
             [libc::SYS_chmod, libc::SYS_chown, libc::SYS_lchown].map(|call| (call, Vec::new())),
         );
     }
-    // It must not type into the user's terminal.
+    // The program must not inject input into the user's terminal.
     rules.insert(libc::SYS_ioctl, vec![argument_is(1, libc::TIOCSTI as _)?]);
     if !sandbox.network {
         rules.insert(libc::SYS_socket, Vec::new());
     } else if !enforces(AccessFs::ResolveUnix) {
-        // The node's control socket needs no token, and this kernel cannot hide it alone.
+        // The node's control socket needs no token, and this kernel cannot block just that one Unix socket.
         rules.insert(
             libc::SYS_socket,
             vec![argument_is(0, libc::AF_UNIX as u64)?],

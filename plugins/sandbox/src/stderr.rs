@@ -10,7 +10,8 @@ use tokio::{
 
 const KEPT_LINES: usize = 8;
 const MAX_LINE_BYTES: u64 = 400;
-/// Standard error is a pipe of its own, so its text can arrive after the failure it explains.
+/// How long to wait for late text. Standard error is a separate pipe, so it can lag behind the failure it
+/// explains.
 const LATE_TEXT_WAIT: Duration = Duration::from_millis(200);
 
 /// Reads a program's standard error in the background, in bounded memory.
@@ -45,7 +46,7 @@ impl StderrTail {
         Self(receiver)
     }
 
-    /// How many lines it has written.
+    /// How many lines the program has written.
     #[must_use]
     pub fn position(&self) -> usize {
         self.0.borrow().0

@@ -21,7 +21,7 @@ pub enum SkillError {
     /// The front matter is missing.
     #[error("SKILL.md must begin with `name` and `description` between two lines of `---`")]
     NoFrontMatter,
-    /// The front matter is no YAML, or lacks a field.
+    /// The front matter is not valid YAML, or lacks a field.
     #[error("the front matter of SKILL.md cannot be read: {0}")]
     FrontMatter(#[from] yaml_serde::Error),
     /// A field breaks the specification.
@@ -35,7 +35,7 @@ pub enum SkillError {
     /// It has too many files or bytes.
     #[error("a skill has at most {MAX_FILES} files and {MAX_BYTES} bytes")]
     TooLarge,
-    /// The file system refused.
+    /// A file system operation failed.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -147,7 +147,7 @@ impl Skill {
         Ok(Self { folder, ..skill })
     }
 
-    /// The place of one of its files.
+    /// The path of one of the skill's files.
     ///
     /// # Errors
     /// [`SkillError::File`] for anything outside its folder.
@@ -181,10 +181,10 @@ impl Skill {
         Ok(bundle)
     }
 
-    /// Writes a bundle into a new folder in `parent`, whole or not at all.
+    /// Writes a bundle into a new folder in `parent`, atomically.
     ///
     /// # Errors
-    /// [`SkillError`], also if a skill of its name is there.
+    /// [`SkillError`], also if a skill of the same name exists.
     pub fn unpack(bundle: &Bundle, parent: &Path) -> Result<Self, SkillError> {
         if bundle.len() > MAX_FILES {
             return Err(SkillError::TooLarge);

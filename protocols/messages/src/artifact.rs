@@ -1,4 +1,4 @@
-//! What may become of a refinement artifact, and why.
+//! The states of a refinement artifact, and the reasons for them.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub enum ArtifactStatus {
     /// It is offered to the Master Orchestrator.
     Pending,
-    /// It waits for a person.
+    /// It awaits review by a person.
     Review,
     /// It is part of the playbook.
     Merged,
@@ -38,29 +38,29 @@ impl std::fmt::Display for ArtifactStatus {
     }
 }
 
-/// The checks between an artifact and the playbook.
+/// The checks an artifact must pass to be merged into the playbook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Gate {
     /// Its form.
     Schema,
-    /// How large it is, and the playbook with it.
+    /// Its size, and the size of the playbook after merging it.
     Size,
     /// Red lines and protected settings.
     Ethics,
-    /// Words that command a model.
+    /// Prompt injection: text that commands a model.
     Injection,
     /// Passwords and keys.
     Secret,
-    /// Words that send private matter outside.
+    /// Text that would leak private data.
     Exfiltration,
     /// Whether it brings anything new.
     Novelty,
-    /// Whether somebody took it back, or may take something back.
+    /// Whether it was reverted, or its author may revert something.
     Revert,
-    /// Whose twin its author is.
+    /// Which node's twin its author is.
     Author,
-    /// How much its node has added lately. This gate opens again with time.
+    /// A rate limit on how much its node has added lately. The refusal is temporary.
     Budget,
     /// The task suite.
     Evaluation,
@@ -68,7 +68,7 @@ pub enum Gate {
     Canary,
     /// A person.
     Review,
-    /// A check of a newer node.
+    /// A check known only to newer versions.
     #[serde(other)]
     Other,
 }
@@ -111,13 +111,13 @@ pub enum ArtifactReason {
     Refused {
         /// The gate.
         gate: Gate,
-        /// What it says, for a person.
+        /// The reason, for a person.
         text: String,
     },
     /// A person has to approve it.
     #[error("waits for `pagi artifact approve`: {0}")]
     Waits(ReviewCause),
-    /// Its words are refused by this node alone.
+    /// Only this node refuses its text.
     #[error("no twin reads it: a gate of this node refuses its words")]
     Unread,
 }
@@ -126,19 +126,19 @@ pub enum ArtifactReason {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum ReviewCause {
-    /// The user of this node wants to see everything.
+    /// This node's user reviews every artifact.
     #[error("hive.review is \"manual\"")]
     Manual,
-    /// Settings are what every twin is told and given; no task suite shows what they do.
+    /// It changes settings, which affect every twin; no task suite shows their effect.
     #[error("it changes settings, which a person decides on whatever hive.review says")]
     Settings,
-    /// Its author counts results, and may be one person's second voice.
+    /// It reports result counts, and its author may be a second identity of one person.
     #[error(
         "an MO before this one counted what its author says, which is nobody's twin here or the second \
          one of a node"
     )]
     UncertainAuthor,
-    /// A person on another node rejected it, and said so.
+    /// A person on another node rejected it and announced that.
     #[error("a person on another node rejected it: {0}")]
     RejectedElsewhere(String),
 }

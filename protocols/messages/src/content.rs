@@ -18,7 +18,7 @@ pub enum ContentError {
     /// The bytes are not strict DAG-CBOR of the wanted shape.
     #[error("not DAG-CBOR of the expected shape: {0}")]
     Decode(String),
-    /// The bytes do not hash to the CID they were asked for by.
+    /// The bytes do not hash to the requested CID.
     #[error("the bytes do not match {0}")]
     WrongHash(Cid),
 }
@@ -31,9 +31,9 @@ pub fn to_dag_cbor<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, ContentE
     serde_ipld_dagcbor::to_vec(value).map_err(|error| ContentError::Encode(error.to_string()))
 }
 
-/// The value in DAG-CBOR `bytes`. Other spellings of the same value pass in part (shorter floats, for
-/// one), and unknown members do where the type lets them: what must have one form is compared with its
-/// [`to_dag_cbor`].
+/// Decodes DAG-CBOR `bytes`. Some non-canonical encodings are accepted (shorter floats, for example), and so
+/// are unknown fields if the type allows them. To require the canonical form, compare the bytes with the
+/// value's [`to_dag_cbor`].
 ///
 /// # Errors
 /// [`ContentError::Decode`].
@@ -46,10 +46,10 @@ pub fn from_dag_cbor<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ContentErro
     serde_ipld_dagcbor::from_slice(bytes).map_err(|error| ContentError::Decode(error.to_string()))
 }
 
-/// Whether every number in CBOR `bytes` is one. DAG-CBOR has no others; the decoder lets them pass, and
-/// what was read could not be written again. What is malformed is for the decoder to refuse.
+/// Whether every float in CBOR `bytes` is finite. DAG-CBOR forbids NaN and infinities, but the decoder accepts
+/// them, and the value could then not be re-encoded. Malformed input is left for the decoder to reject.
 fn is_finite(mut bytes: &[u8]) -> bool {
-    // Lengths are always given, so items follow one another whatever they are nested in.
+    // DAG-CBOR has only definite lengths, so items can be scanned in sequence regardless of nesting.
     while let Some((head, rest)) = bytes.split_first() {
         let (kind, info) = (head >> 5, head & 31);
         let width = match info {
@@ -120,7 +120,7 @@ pub mod cid_text {
         read(&String::deserialize(deserializer)?).map_err(D::Error::custom)
     }
 
-    /// A CID has one text here, or one message would have many forms.
+    /// Accepts only a CID's canonical text; otherwise one message would have many encodings.
     fn read(text: &str) -> Result<Cid, String> {
         let shown = || text.chars().take(128).collect::<String>();
         let cid: Cid = text
@@ -161,11 +161,10 @@ pub mod cid_text {
     }
 }
 
-/// Whether a name is one step of a path and nothing else, so that a file of that name stays in the folder it
-/// is put into.
+/// Checks that a name is a single path component, so that a file of that name stays inside its folder.
 ///
 /// # Errors
-/// What is wrong with the name, to be read after it.
+/// What is wrong with the name, phrased to follow it in a sentence.
 pub fn check_name(name: &str) -> Result<(), &'static str> {
     match name {
         "" => Err("is empty"),

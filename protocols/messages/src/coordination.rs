@@ -26,7 +26,7 @@ pub struct Capabilities {
     pub role: Option<String>,
 }
 
-/// A twin on the air.
+/// The announcement that a twin is online.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TwinPresence {
     /// The twin's id.
@@ -41,9 +41,9 @@ pub struct TwinPresence {
 
 /// Longest id of a twin in presence, bytes.
 pub const MAX_TWIN_ID_BYTES: usize = 64;
-/// Most tools a presence names, and the most bytes that their names and the inference may take.
+/// Maximum number of tools in a presence.
 pub const MAX_PRESENCE_TOOLS: usize = 256;
-/// See [`MAX_PRESENCE_TOOLS`].
+/// Maximum total size of a presence's tool names and inference name, in bytes.
 pub const MAX_PRESENCE_BYTES: usize = 4096;
 /// Longest name of a twin in presence, bytes.
 pub const MAX_NAME_BYTES: usize = 64;
@@ -51,7 +51,7 @@ pub const MAX_NAME_BYTES: usize = 64;
 pub const MAX_ROLE_BYTES: usize = 256;
 
 impl TwinPresence {
-    /// Whether everybody can afford to keep it.
+    /// Whether the presence is within the size limits, so that every node can afford to store it.
     #[must_use]
     pub fn is_modest(&self) -> bool {
         let Capabilities {
@@ -70,7 +70,7 @@ impl TwinPresence {
             && within(role, MAX_ROLE_BYTES)
     }
 
-    /// Leaves out what would make it too large: the tools named last, the end of a long text.
+    /// Trims the presence to the size limits: drops the last tools and truncates long texts.
     #[must_use]
     pub fn modest(mut self) -> Self {
         let Capabilities {
@@ -121,7 +121,7 @@ pub enum Coordination {
     },
     /// Work offered to the swarm.
     TaskBroadcast {
-        /// The task, by the sender's own shape: at least `id` and `goal`.
+        /// The task, in a shape the sender chooses, with at least `id` and `goal`.
         task: Value,
         /// Milliseconds since the Unix epoch.
         timestamp: u64,
@@ -173,14 +173,14 @@ pub enum Coordination {
         /// What is tried.
         #[serde(with = "crate::content::cid_text::list")]
         artifacts: Vec<Cid>,
-        /// Nodes whose lot for the trial is not above this try it.
+        /// A node takes part if its lottery number for the trial is at most this.
         bar: u32,
         /// When it ends at the latest, in milliseconds since the Unix epoch.
         until: u64,
         /// Milliseconds since the Unix epoch.
         timestamp: u64,
     },
-    /// How the goals of the sender ended before and since a trial began, as (reached, failed).
+    /// The outcomes of the sender's goals before and since a trial began, as (reached, failed).
     CanaryOutcomes {
         /// The trial.
         #[serde(with = "crate::content::cid_text")]

@@ -46,7 +46,7 @@ pub enum DidError {
 /// The DID of a node or a twin: `did:key:z6Mk…`, always of a valid Ed25519 public key.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-// Shared, because live views and certificates hold many copies of few.
+// An `Arc`, because live views and certificates hold many copies of a few DIDs.
 pub struct Did(Arc<str>);
 
 impl Did {
@@ -206,10 +206,10 @@ fn multikey(prefix: [u8; 2], key: &[u8; 32]) -> String {
     multibase::encode(Base::Base58Btc, bytes)
 }
 
-/// DIDs read lately, with their keys. To find the point of the curve takes longer than all else about a
-/// DID, and a node reads the same few hundred again and again.
+/// Cache of recently parsed DIDs and their keys. Decompressing the curve point is the slowest part of parsing,
+/// and a node parses the same few hundred DIDs repeatedly.
 static KNOWN: LazyLock<Mutex<HashMap<Arc<str>, VerifyingKey>>> = LazyLock::new(Mutex::default);
-/// How many are kept before all are forgotten.
+/// Maximum number of cached DIDs. A full cache is cleared.
 const KNOWN_MAX: usize = 4096;
 
 fn known(text: &str) -> Result<(Did, VerifyingKey), DidError> {

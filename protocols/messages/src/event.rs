@@ -157,7 +157,7 @@ impl Event {
     }
 }
 
-/// `time` in RFC 3339, UTC. A year beyond 9999 cannot be written so and gives the epoch.
+/// `time` in RFC 3339, UTC. A year beyond 9999 cannot be formatted and gives the epoch.
 #[must_use]
 pub fn rfc3339(time: OffsetDateTime) -> String {
     time.to_offset(time::UtcOffset::UTC)
@@ -165,7 +165,7 @@ pub fn rfc3339(time: OffsetDateTime) -> String {
         .unwrap_or_else(|_| "1970-01-01T00:00:00Z".to_owned())
 }
 
-/// A time given in RFC 3339, in UTC; `None` where it is none.
+/// Converts an RFC 3339 time to UTC; `None` if it is invalid.
 #[must_use]
 pub fn in_utc(time: &str) -> Option<String> {
     OffsetDateTime::parse(time, &Rfc3339).ok().map(rfc3339)

@@ -1,17 +1,17 @@
-//! What nodes say to each other and to their users, as pure data.
+//! The messages that nodes send to each other and to their users, as pure data.
 //!
-//! Nothing here opens a socket, reads a clock or draws a random number: times and seeds come in as
-//! arguments. The rooms are:
+//! Nothing here opens a socket, reads a clock or draws a random number: times and seeds come in as arguments.
+//! The modules are:
 //!
 //! - [`did`]: `did:key` identifiers, keys and DID documents;
 //! - [`signed`]: a body, its author and the author's signature over DAG-CBOR;
 //! - [`content`]: DAG-CBOR bytes and their CIDs;
 //! - [`event`]: the envelope of the node's event log;
 //! - [`coordination`]: the messages of the swarm's coordination topic;
-//! - [`artifact`]: what may become of an artifact, and why;
-//! - [`rotation`]: a key that takes the place of another;
-//! - [`order`]: stop and go on, for a swarm or a twin;
-//! - [`notice`]: what a swarm should know and keep;
+//! - [`artifact`]: the states of an artifact, and the reasons for them;
+//! - [`rotation`]: replacing one key with another;
+//! - [`order`]: stopping and resuming a swarm or a twin;
+//! - [`notice`]: signed statements that a swarm distributes and stores;
 //! - [`wire`]: every topic, private request and signed body, and size limits.
 
 pub mod artifact;

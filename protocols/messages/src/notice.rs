@@ -1,6 +1,7 @@
-//! Notices: what a swarm should know and keep, each proven by its own signatures, whoever brings it.
+//! Notices: statements that a swarm distributes and stores. Each carries its own signatures, so any peer may
+//! relay it.
 //!
-//! They are gossiped on the notice topic when they are made, and asked for by a node that comes later.
+//! They are gossiped on the notice topic when created; a node that connects later requests them.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,16 +9,16 @@ use crate::{order::Order, release::Release, rotation::RotationStatement, signed:
 
 /// Longest credential or status list in a notice, bytes.
 pub const MAX_DOCUMENT_BYTES: usize = 32 * 1024;
-/// Most notices of an answer.
+/// Maximum number of notices in a reply.
 pub const MAX_NOTICES: usize = 256;
 
 /// A notice.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Notice {
-    /// A twin has another key.
+    /// A twin has a new key.
     Rotation {
-        /// The statement of both keys.
+        /// The statement signed by both keys.
         statement: RotationStatement,
     },
     /// A new build of the program.
@@ -25,12 +26,12 @@ pub enum Notice {
         /// Its manifest.
         release: Signed<Release>,
     },
-    /// Stop, or go on.
+    /// An order to stop or resume.
     Order {
         /// The order.
         order: Signed<Order>,
     },
-    /// A credential that its issuer wants known.
+    /// A credential that its issuer has published.
     Credential {
         /// The credential as JSON, with its proof.
         document: String,
@@ -42,8 +43,8 @@ pub enum Notice {
     },
 }
 
-/// A notice on its way through gossip: with a number drawn anew each time it is published, so that it
-/// can be said again to those who were not there.
+/// A notice as it is gossiped. Each publication has a fresh nonce, so that the notice can be gossiped again for
+/// peers that missed it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Announcement {

@@ -1,11 +1,9 @@
-//! The kill switch: signed orders to stop and to go on, for a swarm or for one twin, and what they
-//! come to. Sans-IO.
+//! The kill switch: signed orders to stop or resume a swarm or one twin, and the resulting state. Sans-IO.
 //!
-//! A founder's order stands above one of the Master Orchestrator: what a founder stopped, only a
-//! founder lets go on, and what the orchestrator stopped, a founder's later word lets go on. Among
-//! orders of one rank the newer wins, and of two made in the same millisecond the stop. So it cannot
-//! matter in which order they arrive. The orchestrator's stop ends with its office: somebody who held it
-//! for a moment must not stop others for good.
+//! A founder's order outranks the Master Orchestrator's: only a founder can lift a founder's stop, and a
+//! founder's later resume lifts the orchestrator's stop. Within one rank the newer order wins, and in the same
+//! millisecond the stop wins. So the order of arrival does not matter. The orchestrator's stop ends with its
+//! office: a node that held the office briefly must not stop others permanently.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,16 +13,16 @@ use crate::{
     wire::MAX_CLOCK_SKEW_MS,
 };
 
-/// Longest reason, characters.
+/// Maximum length of an order's reason, in characters.
 pub const MAX_REASON: usize = 300;
-/// Most twins that orders are remembered for; the order that is oldest goes first.
+/// Maximum number of twins whose orders are stored; the oldest order is evicted first.
 pub const MAX_TARGETS: usize = 4_096;
 
 /// What is ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// Go on.
+    /// Resume.
     Resume,
     /// Stop.
     Stop,
@@ -34,9 +32,9 @@ pub enum Action {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Order {
-    /// The swarm's name: an order of one swarm is none in another.
+    /// The swarm's name: an order is valid in one swarm only.
     pub swarm: String,
-    /// The twin that is meant; the whole swarm without it.
+    /// The target twin; `None` for the whole swarm.
     pub twin: Option<Did>,
     /// What is to be done.
     pub action: Action,
@@ -50,7 +48,7 @@ impl Domain for Order {
     const DOMAIN: &'static str = crate::wire::domain::ORDER;
 }
 
-/// On what ground an author may give orders, the weaker first.
+/// The authority under which an author may give orders, lowest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Rank {
@@ -66,7 +64,7 @@ pub enum OrderRefused {
     /// It is for another swarm.
     #[error("it is for the swarm `{0}`")]
     OtherSwarm(String),
-    /// Its author may give none.
+    /// Its author has no authority to give orders.
     #[error("{0} is neither a founder nor the Master Orchestrator of this swarm")]
     NoAuthority(Did),
     /// Its time lies in the future.
@@ -75,22 +73,22 @@ pub enum OrderRefused {
     /// Its reason is too long.
     #[error("its reason is longer than {MAX_REASON} characters")]
     TooLong,
-    /// A newer or a higher one is in force.
+    /// A newer or higher-ranking order is in force.
     #[error("a newer order, or one of higher rank, is in force")]
     Outranked,
-    /// It was known.
+    /// It is already stored.
     #[error("it is known")]
     Known,
 }
 
-/// An order in force, and by which right.
+/// An order in force, with its author's rank.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Standing {
-    /// The order as it travels.
+    /// The signed order as it is sent.
     pub signed: Signed<Order>,
-    /// Its author's rank when it was taken.
+    /// Its author's rank when the order was accepted.
     pub rank: Rank,
-    /// The node's own user does not follow it.
+    /// Whether the node's own user has overridden it.
     #[serde(default)]
     pub overridden: bool,
 }
@@ -108,7 +106,7 @@ impl Standing {
 }
 
 impl Orders {
-    /// Takes an order in, at `now_ms`. `rank` says on what ground its author may give one, if any.
+    /// Accepts an order at `now_ms`. `rank` is its author's authority to give orders, if any.
     ///
     /// # Errors
     /// [`OrderRefused`]; nothing has changed then.
@@ -167,17 +165,16 @@ impl Orders {
         Ok(())
     }
 
-    /// The stop that holds for the twin `did` (for the node as a whole without one), if one does.
-    /// `mo` is the Master Orchestrator that this node follows; while there is none, the last one's stop
-    /// still holds.
+    /// The stop order in force for the twin `did` (for the whole node if `None`), if any. `mo` is the Master
+    /// Orchestrator that this node follows; while there is none, the last one's stop stays in force.
     #[must_use]
     pub fn stopped(&self, did: Option<&Did>, mo: Option<&Did>) -> Option<&Standing> {
         self.stop_of(None, mo)
             .or_else(|| did.and_then(|did| self.stop_of(Some(did), mo)))
     }
 
-    /// The stop of one target. A founder's stop binds; the orchestrator's does unless a founder let
-    /// the target go on later.
+    /// The stop order for one target. A founder's stop always applies; the orchestrator's applies unless a
+    /// founder resumed the target later.
     fn stop_of(&self, twin: Option<&Did>, mo: Option<&Did>) -> Option<&Standing> {
         let of = |rank| self.standing.iter().find(|one| one.is_for(twin, rank));
         let stops = |one: &&Standing| one.signed.body.action == Action::Stop;
@@ -192,8 +189,8 @@ impl Orders {
         found.filter(|one| !one.overridden)
     }
 
-    /// Lets the node's own user go on in spite of every stop so far; gives how many there were. An
-    /// order that comes later counts again.
+    /// Overrides all current stop orders for the node's own user, and returns how many. Later orders apply as
+    /// usual.
     pub fn override_stops(&mut self) -> usize {
         let mut count = 0;
         for one in &mut self.standing {

@@ -1,7 +1,7 @@
-//! The change of a key: a statement that the old and the new key both sign.
+//! Key rotation: a statement that the old and the new key both sign.
 //!
-//! The old key says who comes after it, and the new one that it is there and wants to be. Neither can
-//! be named without taking part.
+//! The old key names its successor, and the new key proves that it exists and agrees. Neither key can be named
+//! without signing.
 
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +27,7 @@ impl Domain for Rotation {
     const DOMAIN: &'static str = crate::wire::domain::KEY_ROTATION;
 }
 
-/// A rotation as it travels, not checked yet: see [`RotationStatement::verify`].
+/// A rotation as it is sent, not verified yet: see [`RotationStatement::verify`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RotationStatement {
@@ -37,19 +37,19 @@ pub struct RotationStatement {
     pub by_new: Signed<Rotation>,
 }
 
-/// Why a statement of rotation does not hold.
+/// Why a rotation statement is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum RotationError {
     /// A signature is wrong.
     #[error(transparent)]
     Signed(#[from] SignedError),
-    /// The two halves do not say the same.
+    /// The two signed bodies differ.
     #[error("the old and the new key do not say the same")]
     Halves,
     /// A half is signed by another key than the one it names.
     #[error("the statement is not signed by the old and by the new key")]
     Signers,
-    /// A key cannot follow itself.
+    /// The old and the new key are the same.
     #[error("the old and the new key are the same")]
     SameKey,
 }

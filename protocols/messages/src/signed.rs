@@ -29,7 +29,7 @@ pub enum SignedError {
     Did(#[from] DidError),
 }
 
-/// A body with its author and signature, as it travels. Not checked yet: see [`Signed::verify`].
+/// A body with its author and signature, as it is sent. Not verified yet: see [`Signed::verify`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signed<T> {
     /// Who signed.
@@ -66,8 +66,8 @@ impl<T: Domain> Signed<T> {
     }
 }
 
-/// The author of DAG-CBOR `bytes` that hold a soundly signed body of the kind of `T`, even one that has
-/// no place in `T`: later versions know more kinds and members.
+/// The author of DAG-CBOR `bytes` that are validly signed under the domain of `T`, even if the body does not
+/// decode as `T`: later versions may add variants and fields.
 #[must_use]
 pub fn author_of<T: Domain>(bytes: &[u8]) -> Option<Did> {
     let signed: Signed<Ipld> = from_dag_cbor(bytes).ok()?;
@@ -106,13 +106,13 @@ impl<T> Verified<T> {
         &self.signed.body
     }
 
-    /// The form that travels.
+    /// The wire form.
     #[must_use]
     pub fn as_signed(&self) -> &Signed<T> {
         &self.signed
     }
 
-    /// The form that travels, by value.
+    /// The wire form, by value.
     #[must_use]
     pub fn into_signed(self) -> Signed<T> {
         self.signed

@@ -112,17 +112,17 @@ pub mod domain {
 /// The kinds of private requests. Each starts with the name of its kind and a zero byte; the rest is its body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// To be let into the swarm, and what members tell each other of who is: `pagi_bootstrap::wire`.
+    /// Requests admission to the swarm, or exchanges who is admitted: `pagi_bootstrap::wire`.
     Admission,
     /// The block with a CID; the body is the CID's bytes. Answered by the block, or by nothing.
     Block,
-    /// The number that the asking node drew at its start, 16 bytes: `pagi_membership::Copies`.
+    /// The random number that the sender generated at startup, 16 bytes: `pagi_membership::Copies`.
     Instance,
     /// Which copies of files both nodes keep: `pagi_pinning::Report`.
     Keep,
-    /// Takes a packed DIDComm message. Answered by a receipt, or by why there is none.
+    /// Delivers a packed DIDComm message. Answered by a receipt, or by the reason there is none.
     Message,
-    /// Whether the node keeps mail for twins of others: `yes` or `no`.
+    /// Whether the node holds mail for other nodes' twins: `yes` or `no`.
     MailOffer,
     /// Where mail for a DID is kept. Answered by that DID's lease as JSON, or `null`.
     MailPlace,
@@ -134,11 +134,11 @@ pub enum Request {
     Roll,
     /// The status lists of the issuer with a DID, as notices.
     StatusLists,
-    /// What the node's log has and this one lacks: `pagi_sync::wire`.
+    /// The log entries that the receiver has and the sender lacks: `pagi_sync::wire`.
     Sync,
-    /// Takes a signed message about a task. The answer is empty.
+    /// Delivers a signed message about a task. The answer is empty.
     Task,
-    /// Takes an election message that is for one member alone. The answer is empty.
+    /// Delivers an election message meant for one member only. The answer is empty.
     Vote,
 }
 
@@ -185,7 +185,7 @@ impl Request {
         [self.name().as_bytes(), body].concat()
     }
 
-    /// Takes the name off a request and leaves its body; none where no kind has such a name.
+    /// Strips the kind's name from a request, leaving its body. Returns `None` if the name is unknown.
     pub fn take(data: &mut Vec<u8>) -> Option<Self> {
         let named = |kind: &Self| data.starts_with(kind.name().as_bytes());
         let kind = Self::ALL.into_iter().find(named)?;
@@ -198,7 +198,7 @@ impl Request {
 #[must_use]
 pub fn wanted_block(body: &[u8]) -> Option<Cid> {
     let cid = Cid::try_from(body).ok()?;
-    // The reader stops where a CID ends: what follows it makes the request another.
+    // The parser stops at the end of the CID, so trailing bytes must be rejected here.
     (cid.to_bytes() == body).then_some(cid)
 }
 

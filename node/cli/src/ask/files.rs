@@ -7,9 +7,9 @@ use pagi_api::goal::Attachment;
 
 use crate::{CliError, ipfs::progress::bytes};
 
-/// The largest file: as base64 and with its goal it fits a request to the node.
+/// Maximum file size in bytes. The file in base64 and the goal must fit in one request to the node.
 const MAX_BYTES: u64 = 700 * 1024;
-/// How pictures begin, and their media types.
+/// Magic bytes of image formats, and their media types.
 const PICTURES: [(&[u8], &str); 4] = [
     (b"\x89PNG", "image/png"),
     (b"\xff\xd8\xff", "image/jpeg"),
@@ -17,7 +17,7 @@ const PICTURES: [(&[u8], &str); 4] = [
     (b"RIFF", "image/webp"),
 ];
 
-/// A text or a picture as it goes with a goal.
+/// Reads a text or image file as an attachment to a goal.
 pub(super) fn attachment(path: &Path) -> Result<Attachment, CliError> {
     let place = path.display();
     let mut content = Vec::new();
@@ -45,7 +45,7 @@ pub(super) fn attachment(path: &Path) -> Result<Attachment, CliError> {
         Ok(text) => text.into_bytes(),
         Err(error) => error.into_bytes(),
     };
-    // Sounds and films begin with RIFF too.
+    // Audio and video files begin with RIFF too.
     let is_other = content.starts_with(b"RIFF") && content.get(8..12) != Some(b"WEBP");
     match PICTURES
         .iter()

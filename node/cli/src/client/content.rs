@@ -1,4 +1,4 @@
-//! Content on its way to and from the node, never whole in memory.
+//! Streaming uploads and downloads. The content is never fully held in memory.
 
 use std::io;
 
@@ -14,19 +14,19 @@ use serde::de::DeserializeOwned;
 use super::{Client, failure::problem, read_body};
 use crate::CliError;
 
-/// Bytes as they come from the node.
+/// A streaming download from the node.
 #[derive(Debug)]
 pub struct Download {
-    /// How many there are, where the node says so.
+    /// The size in bytes, if the node reports it.
     pub size: Option<u64>,
     body: Incoming,
 }
 
 impl Download {
-    /// The next bytes; `None` when all are there.
+    /// The next chunk; `None` at the end.
     ///
     /// # Errors
-    /// [`CliError`] when the node could not go on, or the connection is lost.
+    /// [`CliError`] when the node aborts the download, or the connection is lost.
     pub async fn next(&mut self) -> Result<Option<Bytes>, CliError> {
         loop {
             let Some(frame) = self.body.frame().await else {
@@ -46,7 +46,7 @@ impl Download {
 }
 
 impl Client {
-    /// `POST path` with a body of the media type `kind`, as it comes.
+    /// `POST path` with a streamed body of the media type `kind`.
     ///
     /// # Errors
     /// As [`Client::get`], and when `body` fails.

@@ -1,4 +1,4 @@
-//! What keeps a node from being reached, and what it reports, as a cause and a next step.
+//! Turns connection failures and the node's error responses into a cause and a next step.
 
 use std::{io, path::Path};
 
@@ -9,7 +9,7 @@ use crate::CliError;
 
 /// What to do about a node that is not running.
 const START: &str = "start it with `pagi run` or `pagi up`";
-/// What to do about a node that does not behave.
+/// What to do about a node that misbehaves.
 pub(super) const DOCTOR: &str = "`pagi doctor` checks the node and says how to mend it";
 
 /// A connection that broke.
@@ -59,7 +59,7 @@ pub(super) fn tcp_failure(authority: &str, error: &io::Error) -> CliError {
     }
 }
 
-/// The failure a problem document (or any other body of an error answer) stands for.
+/// Converts an error response, with a problem document or any other body, into an error.
 pub(super) fn problem(status: StatusCode, body: &[u8]) -> CliError {
     match serde_json::from_slice::<Problem>(body) {
         Ok(problem) => from_problem(&problem),
@@ -75,14 +75,14 @@ pub(super) fn problem(status: StatusCode, body: &[u8]) -> CliError {
     }
 }
 
-/// The failure a problem document stands for.
+/// Converts a problem document into an error.
 pub(super) fn from_problem(problem: &Problem) -> CliError {
     let detail = if problem.detail.is_empty() {
         &problem.title
     } else {
         &problem.detail
     };
-    // A proxy in between has no codes and next steps of ours.
+    // A problem document from a proxy lacks our error code and next step.
     let mut failure = CliError::from_status(problem.status, detail.clone());
     if !problem.next.is_empty() {
         failure.problem = Some(problem.code);

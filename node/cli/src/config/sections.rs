@@ -11,11 +11,11 @@ use serde::Deserialize;
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct MailboxSection {
-    /// Whether to keep letters for twins of others; where nothing is said, a meeting point does.
+    /// Whether to store messages for other nodes' twins. If unset, only a bootstrap node does.
     pub offer: Option<bool>,
-    /// Have letters kept for the twins here.
+    /// Whether other nodes should store messages for this node's twins.
     pub collect: bool,
-    /// The nodes to keep them; any that offers it where there are none.
+    /// The nodes to use as mailboxes. If empty, any node that offers a mailbox.
     pub keepers: Vec<String>,
 }
 
@@ -39,16 +39,16 @@ pub struct HiveSection {
     pub suite: String,
     /// Whether artifacts are tried on a part of the swarm before they are merged.
     pub canary: bool,
-    /// How long a trial runs, in minutes.
+    /// How long a canary trial runs, in minutes.
     pub canary_minutes: u16,
-    /// The smallest swarm that tries anything.
+    /// Minimum number of nodes in the swarm for canary trials.
     pub canary_nodes: usize,
     /// A Git repository to mirror to.
     pub git: GitSection,
 }
 
 impl HiveSection {
-    /// How artifacts are tried; none where they are not.
+    /// The canary trial settings; `None` if trials are off.
     #[must_use]
     pub fn canary(&self) -> Option<canary::Config> {
         self.canary.then(|| canary::Config {
@@ -78,7 +78,7 @@ impl Default for HiveSection {
 pub struct NodeSection {
     /// The swarm's name.
     pub swarm: String,
-    /// Multiaddrs to listen on. Of the default, those for IPv6 count only where this machine has it.
+    /// Multiaddrs to listen on. The default IPv6 ones are used only if this machine has IPv6.
     pub listen: Vec<String>,
     /// Multiaddrs to dial first.
     pub bootstrap: Vec<String>,
@@ -88,15 +88,15 @@ pub struct NodeSection {
     pub control: String,
     /// Also bind the prototype's ports.
     pub compat_ports: bool,
-    /// The command line named the swarm: then no swarm that was joined counts.
+    /// Whether the command line named the swarm. If so, any joined swarm is ignored.
     #[serde(skip)]
     pub swarm_named: bool,
-    /// DIDs of nodes whose orders to stop are obeyed.
+    /// DIDs of nodes whose stop orders are obeyed.
     pub founders: Vec<String>,
-    /// Whether the elected node's orders to stop are obeyed in a swarm without founders, where that may be
+    /// Whether to obey the elected node's stop orders in a swarm without founders. There, the elected node may be
     /// a stranger.
     pub obey_orchestrator: bool,
-    /// The domain under which `/.well-known/did.json` is reached; empty where it is not.
+    /// The domain that serves `/.well-known/did.json`; empty for none.
     pub domain: String,
 }
 
@@ -132,21 +132,21 @@ pub struct NetworkSection {
     pub relay_server: bool,
     /// Ask the router to forward a port.
     pub upnp: bool,
-    /// Multiaddrs to be found at that the node cannot know.
+    /// External multiaddrs to announce, which the node cannot discover itself.
     pub announce: Vec<String>,
-    /// Multiaddrs of nodes to enter the public IPFS DHT by; the node stays out of it without.
+    /// Multiaddrs of bootstrap nodes for the public IPFS DHT. If empty, the node does not join it.
     pub public_dht: Vec<String>,
-    /// Connections in total.
+    /// Maximum number of connections in total.
     pub max_connections: u32,
-    /// Inbound connections from one address.
+    /// Maximum number of inbound connections from one IP address.
     pub max_connections_per_ip: u32,
-    /// Resident memory beyond which no inbound connection is taken, in MiB; 0 for no limit.
+    /// Resident memory above which inbound connections are refused, in MiB; 0 for no limit.
     pub max_memory_mib: u64,
-    /// Peers to be connected with.
+    /// The number of connected peers to aim for.
     pub target_peers: usize,
-    /// Gossip messages a second from one peer on one topic; 0 for no limit.
+    /// Maximum gossip messages per second from one peer on one topic; 0 for no limit.
     pub gossip_per_second: u32,
-    /// Requests a second from one peer; 0 for no limit.
+    /// Maximum requests per second from one peer; 0 for no limit.
     pub requests_per_second: u32,
 }
 
@@ -168,11 +168,11 @@ impl Default for NetworkSection {
     }
 }
 
-/// What a node that everybody starts from holds itself to, where the configuration says nothing else.
+/// Defaults for a bootstrap node: connections, connections per IP address, target peers, and memory in MiB.
 pub(super) const MEETING_POINT: (u32, u32, usize, u64) = (1024, 128, 32, 4096);
 
 impl NetworkSection {
-    /// Makes the node one that others start from: it relays, and takes more connections.
+    /// Configures a bootstrap node: it relays, and accepts more connections.
     pub fn serve_others(&mut self) {
         let usual = Self::default();
         self.relay_server = true;
@@ -192,11 +192,11 @@ impl NetworkSection {
     }
 }
 
-/// On, off, or as fits.
+/// On, off, or automatic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Switch {
-    /// As fits.
+    /// Decided automatically.
     Auto,
     /// On.
     On,
@@ -216,11 +216,11 @@ pub struct InferenceSection {
     pub peers: Vec<String>,
     /// DIDs of the nodes that may use this node's model.
     pub lend_to: Vec<String>,
-    /// Seconds for one answer.
+    /// Timeout for one model response, in seconds.
     pub timeout_s: u64,
-    /// Turns with tool calls for one goal.
+    /// Maximum number of turns with tool calls for one goal.
     pub max_turns: u32,
-    /// What answers while the model is away.
+    /// What handles goals while the model is unavailable.
     pub fallback: Fallback,
 }
 
@@ -238,7 +238,7 @@ impl Default for InferenceSection {
     }
 }
 
-/// What answers while the model is away.
+/// What handles goals while the model is unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Fallback {
@@ -254,7 +254,7 @@ pub enum Fallback {
 pub struct PluginsSection {
     /// A folder whose subfolders are plugins to load in addition to the installed ones; none by default.
     pub dir: String,
-    /// Load what is in it, at start and whenever it changes.
+    /// Whether to load the plugins in `dir`, at start and whenever it changes.
     pub auto_discover: bool,
     /// Who may call plugins' tools.
     pub grant: PluginGrant,
@@ -264,7 +264,7 @@ pub struct PluginsSection {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum PluginGrant {
-    /// Twins they were granted to.
+    /// Only twins that were granted the tools.
     #[default]
     None,
     /// Every twin.
@@ -283,7 +283,7 @@ pub struct ToolsSection {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ActuatorSection {
-    /// Acts twins may do.
+    /// The actions that twins may perform.
     pub allow: BTreeSet<String>,
 }
 
@@ -313,10 +313,10 @@ pub struct EthicsSection {
 pub struct WorkSection {
     /// Do tasks that other nodes offer.
     pub accept: bool,
-    /// At most so many at a time.
+    /// Maximum number of such tasks running at once.
     pub max_parallel: usize,
-    /// The tools such a task may use, as far as the twin may: nothing here acts on this machine or
-    /// looks into what is private to it.
+    /// The tools such a task may use, if the twin may use them too. None of the defaults acts on this machine or
+    /// reads its private data.
     pub tools: BTreeSet<String>,
 }
 
@@ -339,7 +339,7 @@ impl Default for WorkSection {
 }
 
 impl WorkSection {
-    /// The settings of the task machine.
+    /// The settings of the task state machine.
     #[must_use]
     pub fn machine(&self) -> pagi_task::Config {
         pagi_task::Config {

@@ -12,13 +12,13 @@ use pagi_api::twins::Twin;
 use super::Check;
 use crate::render;
 
-/// How deep below the data directory key files lie.
+/// How many directory levels of the data directory are searched for key files.
 const DEPTH: usize = 4;
-/// Less free disk than this is too little to go on with, bytes.
+/// Free disk space below which the check fails, in bytes.
 const DISK_FAIL: u64 = 64 * 1024 * 1024;
-/// Less free disk than this deserves a look, bytes.
+/// Free disk space below which the check warns, in bytes.
 const DISK_WARN: u64 = 1024 * 1024 * 1024;
-/// A file this much newer than now means that the clock went back.
+/// A file dated more than this far in the future means that the clock went back.
 const CLOCK_SLACK: Duration = Duration::from_secs(120);
 
 /// The checks of the data directory `dir`.
@@ -66,7 +66,7 @@ fn directory(dir: &Path) -> Check {
     }
 }
 
-/// Keys, token and socket must be for their owner alone.
+/// Checks that only the owner can access the keys, the token and the socket.
 fn secrets(dir: &Path) -> Check {
     const NAME: &str = "secrets";
     let mut found = Vec::new();
@@ -106,7 +106,7 @@ fn secrets(dir: &Path) -> Check {
     }
 }
 
-/// Each twin that the running node has must find its key when it is next asked to sign.
+/// Checks that each twin of the running node has its key file, which it needs for its next signature.
 pub(super) fn twin_keys(dir: &Path, twins: &[Twin]) -> Check {
     const NAME: &str = "keys";
     let file = |twin: &Twin| dir.join("keys/twins").join(format!("{}.key", twin.twin_id));
@@ -177,7 +177,7 @@ fn disk_verdict(free: u64) -> Check {
     }
 }
 
-/// A clock that went back shows in files that are newer than now.
+/// Detects a clock that went back by looking for files dated in the future.
 fn clock(dir: &Path, now: SystemTime) -> Check {
     const NAME: &str = "clock";
     let newest = fs::read_dir(dir).ok().and_then(|entries| {

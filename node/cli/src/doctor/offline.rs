@@ -1,4 +1,4 @@
-//! The checks of what a node reads at its start, for one that does not run.
+//! Checks of the files a node reads at start, for a node that is not running.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use crate::{
     lost_keys, render, store_advice,
 };
 
-/// The checks of the configuration, the store and the keys in `dir`; nothing is made that is not there.
+/// Checks the configuration, the store and the keys in `dir`. Creates no missing files.
 pub(super) fn checks(dir: &Path) -> Vec<Check> {
     let mut checks = Vec::new();
     if dir.join(FILE).is_file() {
@@ -22,7 +22,7 @@ pub(super) fn checks(dir: &Path) -> Vec<Check> {
     checks
 }
 
-/// The file itself, and that the folders it names are there.
+/// Checks the configuration file, and that the folders it names exist.
 fn configuration(dir: &Path) -> Vec<Check> {
     const NAME: &str = "configuration";
     let config = match Config::load(dir) {
@@ -48,7 +48,7 @@ fn configuration(dir: &Path) -> Vec<Check> {
     checks
 }
 
-/// Whether the store opens, and whether the keys of all it names are there.
+/// Checks that the store opens, and that the keys of the node and the twins in it exist.
 fn store(dir: &Path) -> Vec<Check> {
     const NAME: &str = "store";
     let store = match Store::open(dir) {

@@ -13,9 +13,9 @@ use tokio::{net::TcpStream, time::timeout};
 use super::Check;
 use crate::{CliError, client::Client, launch::is_loopback, render, status::SET_THE_CLOCK};
 
-/// The longest wait for one answer; a node that takes longer is not well.
+/// Timeout for one response. A slower node counts as unhealthy.
 const ANSWER: Duration = Duration::from_secs(20);
-/// The longest wait for a model's server to take a connection.
+/// Timeout for connecting to a model server.
 const CONNECT: Duration = Duration::from_secs(3);
 
 /// The checks of the node behind `client`.
@@ -116,7 +116,7 @@ fn clock(difference: Option<String>) -> Check {
     }
 }
 
-/// A warning only: it rests on the word of one other node.
+/// Only a warning, because the evidence is a single other node's report.
 fn copy(witness: &str) -> Check {
     Check::warn(
         "identity",
@@ -125,7 +125,7 @@ fn copy(witness: &str) -> Check {
     )
 }
 
-/// A warning only: the swarm learns without the forge.
+/// Only a warning, because the swarm learns without the Git remote too.
 fn git(error: &str) -> Check {
     Check::warn(
         "Git",
@@ -169,7 +169,7 @@ fn peers(count: usize, bootstrap: bool) -> Check {
     }
 }
 
-/// Whether the node is in the swarm it belongs to.
+/// Checks that the node has been admitted to its swarm.
 fn swarm(membership: &Membership) -> Check {
     const NAME: &str = "swarm";
     let name = &membership.name;
@@ -238,7 +238,7 @@ fn plugins(found: &[Plugin]) -> Check {
     }
 }
 
-/// Whether the nodes whose model is used lend it now.
+/// Checks that the configured lenders currently lend their model.
 fn lenders(models: &ModelsView) -> Option<Check> {
     const NAME: &str = "lenders";
     let lends = |node: &&String| {

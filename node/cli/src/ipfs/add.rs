@@ -1,5 +1,5 @@
-//! `pagi ipfs add`: files and folders into the node. Files go to the node one by one, a few at a
-//! time; folders are made of them from the inside out, and the outermost is pinned.
+//! `pagi ipfs add`: uploads files and folders to the node. Each file is one request, and a few run concurrently.
+//! Folders are built bottom-up, and the outermost is pinned.
 
 use std::{
     path::{Path, PathBuf},
@@ -19,12 +19,12 @@ use crate::{
     render,
 };
 
-/// Files on their way at the same time.
+/// Maximum number of concurrent uploads per folder.
 const AT_ONCE: usize = 8;
-/// Folders in folders.
+/// Maximum nesting depth of folders.
 const MAX_DEPTH: usize = 100;
-/// How often a folder is made of what is there of it. Nothing is pinned before the whole is, and the node
-/// may remove what was stored ten minutes ago, unless it is in something that is younger.
+/// How often a partial folder is stored with the entries uploaded so far. Nothing is pinned until the upload ends,
+/// and the node may remove content stored ten minutes ago unless newer content links to it.
 const SO_FAR: Duration = Duration::from_secs(4 * 60);
 
 /// `pagi ipfs add`.
@@ -122,13 +122,13 @@ impl Item {
     }
 }
 
-/// What there is to do for a path that the user named.
+/// Plans the upload of a path that the user named.
 fn plan(path: &Path, args: &AddArgs, ctx: &Context) -> Result<Plan, CliError> {
     if path.as_os_str() == "-" {
         let path = path.to_owned();
         return Ok(Plan::File { path, size: 0 });
     }
-    // A path that is named is followed, what is in a folder is not.
+    // Follow a symbolic link that the user named, but not links inside a folder.
     let found = std::fs::metadata(path).map_err(|error| unreadable(path, &error))?;
     if found.is_dir() {
         if !args.recursive {

@@ -1,8 +1,8 @@
-//! `pagi ipfs get`: files and folders out of the node.
+//! `pagi ipfs get`: downloads files and folders from the node.
 //!
-//! What comes may be made by a stranger. Nothing is written outside the output folder: names are one
-//! step each, folders on the way must be real folders and not symbolic links, symbolic links lead
-//! only further in, and nothing that exists is replaced without `--force`.
+//! The content is untrusted, so nothing is written outside the output folder. Each name must be a single path
+//! component. Parent folders must be real folders, not symbolic links. Symbolic links may only point downwards.
+//! Nothing that exists is replaced without `--force`.
 
 use std::{
     fs, io,
@@ -23,7 +23,7 @@ use crate::{
     render,
 };
 
-/// Folders in folders.
+/// Maximum nesting depth of folders.
 const MAX_DEPTH: usize = 100;
 
 /// `pagi ipfs get`.
@@ -114,7 +114,7 @@ pub async fn get(args: GetArgs, client: &Client, ctx: &Context) -> anyhow::Resul
     })
 }
 
-/// Saves what comes as a new file, and shows it to `seen`; gives how many bytes that were.
+/// Saves `body` as a new file and passes each chunk to `seen`. Returns the byte count.
 pub(super) async fn save(
     mut body: Download,
     path: &Path,
@@ -142,7 +142,7 @@ pub(super) async fn save(
     Ok(saved)
 }
 
-/// A name that stays in its folder.
+/// Checks that `name` cannot escape its folder.
 fn checked<'a>(name: &'a str, folder: &str) -> Result<&'a str, CliError> {
     match check_name(name) {
         Ok(()) => Ok(name),
@@ -173,7 +173,7 @@ impl Saver<'_> {
                 let cause = format!("{} is more than {MAX_DEPTH} folders deep", path.display());
                 return Err(CliError::new(cause, "save the inner folders by themselves"));
             }
-            // All names first: a bad one is found before anything is written into the folder.
+            // Check all names before writing anything into the folder.
             for entry in &listing.entries {
                 checked(&entry.name, &listing.entry.cid)?;
             }
@@ -243,7 +243,7 @@ impl Saver<'_> {
     }
 }
 
-/// Whether a link leads only further in: with no step up, no chain of such links can leave.
+/// Whether a link target only points downwards. Without `..`, no chain of such links can leave the folder.
 fn leads_in(target: &str) -> bool {
     !target.is_empty()
         && !target.contains('\0')
@@ -252,7 +252,7 @@ fn leads_in(target: &str) -> bool {
             .all(|part| matches!(part, std::path::Component::Normal(_)))
 }
 
-/// Makes a folder, or with `force` goes on with one that is there. A symbolic link is no folder.
+/// Creates a folder, or with `force` reuses an existing one. A symbolic link does not count as a folder.
 fn make_folder(path: &Path, force: bool) -> Result<(), CliError> {
     match fs::create_dir(path) {
         Ok(()) => Ok(()),
@@ -283,7 +283,7 @@ fn unwritable(path: &Path, error: &io::Error) -> CliError {
     CliError::new(cause, "check the folder's rights and the room on the disk")
 }
 
-/// A file that gets its name when it is whole; without that it goes away.
+/// A temporary file that is renamed once it is complete, and otherwise deleted on drop.
 struct Temporary {
     file: fs::File,
     path: PathBuf,

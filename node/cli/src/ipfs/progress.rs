@@ -1,5 +1,5 @@
-//! Progress of long work on standard error: one line that changes on a terminal, a line now and
-//! then elsewhere, none with `--quiet`.
+//! Progress of long operations on standard error. On a terminal one line is redrawn; elsewhere a line is printed
+//! periodically. `--quiet` turns it off.
 
 use std::{
     io::{self, IsTerminal},
@@ -12,14 +12,14 @@ use std::{
 
 use crate::{Context, context::write_stderr_part};
 
-/// How often a line on a terminal changes.
+/// How often the progress line is redrawn on a terminal.
 const ON_TERMINAL: Duration = Duration::from_millis(200);
-/// How often a line is written elsewhere; shorter work says nothing.
+/// How often a progress line is printed when stderr is not a terminal. Shorter operations print none.
 const ELSEWHERE: Duration = Duration::from_secs(5);
 
 /// Progress of one piece of work.
 pub struct Progress {
-    /// Bytes in all, where that is known.
+    /// The total in bytes, if known.
     pub total: Option<u64>,
     what: &'static str,
     done: Arc<AtomicU64>,
@@ -30,7 +30,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Nothing done yet; `what` is the word before the figures.
+    /// Starts at zero. `what` is the label before the numbers.
     pub fn new(what: &'static str, ctx: &Context) -> Self {
         Self {
             total: None,
@@ -43,7 +43,7 @@ impl Progress {
         }
     }
 
-    /// Something that others tell what is done.
+    /// Returns a callback that adds to the count of finished bytes.
     pub fn counter(&self) -> impl Fn(u64) + Send + Clone + 'static {
         let done = Arc::clone(&self.done);
         move |bytes| {
@@ -51,7 +51,7 @@ impl Progress {
         }
     }
 
-    /// Counts `bytes` and shows where things stand, if it is time.
+    /// Counts `bytes` and shows the progress if an update is due.
     pub fn advance(&mut self, bytes: u64) {
         self.done.fetch_add(bytes, Ordering::Relaxed);
         self.look();
@@ -89,7 +89,7 @@ impl Progress {
         }
     }
 
-    /// Takes the line away.
+    /// Erases the progress line.
     pub fn end(&mut self) {
         if std::mem::take(&mut self.drawn) {
             write_stderr_part("\r\x1b[K");
@@ -113,7 +113,7 @@ fn line(what: &str, done: u64, total: Option<u64>) -> String {
     }
 }
 
-/// A number of bytes for a person.
+/// Formats a byte count for display.
 pub fn bytes(n: u64) -> String {
     const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
     if n < 1024 {

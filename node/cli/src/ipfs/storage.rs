@@ -1,4 +1,4 @@
-//! `pagi ipfs remote`, `friend`, `keep` and `offer`: storage that stays.
+//! `pagi ipfs remote`, `friend`, `keep` and `offer`: long-term storage.
 
 use std::ffi::OsString;
 
@@ -138,7 +138,8 @@ fn size(text: &str) -> Result<u64, &'static str> {
         .ok_or(WRONG)
 }
 
-/// Gets `/storage`, or with a `path` posts the body there or deletes it; gives what is set up afterwards.
+/// Sends a request to `/storage{path}`: POST with a `body`, GET if `path` is empty, otherwise DELETE. Returns the
+/// resulting storage setup.
 async fn call(client: &Client, path: &str, body: Option<Value>) -> anyhow::Result<StorageView> {
     let full = format!("/storage{path}");
     let view: Value = match body {
@@ -161,7 +162,7 @@ pub(super) async fn remote(
             endpoint,
             token_file,
         } => {
-            // The name is not shown, since it may be the token itself.
+            // The file name is not shown, since the user may have passed the token itself.
             let token = read_input(&token_file).map_err(|_| {
                 CliError::usage(
                     "the file with the token cannot be read",

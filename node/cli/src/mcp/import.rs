@@ -26,10 +26,10 @@ pub struct ImportArgs {
     yes: bool,
 }
 
-/// Where in their files the clients keep servers: Claude and Cursor, VS Code, its settings, Codex.
+/// JSON pointers to the server table in each client's file: Claude and Cursor, VS Code, VS Code settings, Codex.
 const TABLES: [&str; 4] = ["/mcpServers", "/servers", "/mcp/servers", "/mcp_servers"];
 
-/// A server as other clients write it. Nothing in it can switch the sandbox off.
+/// A server entry in another client's format. Nothing in it can switch the sandbox off.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Foreign {
@@ -147,7 +147,7 @@ impl Foreign {
     }
 }
 
-/// A name that the node takes.
+/// Converts `name` into a server name that the node accepts.
 fn plain_name(name: &str) -> String {
     let last = name.rsplit('/').next().unwrap_or(name).replace("__", "_");
     let words: Vec<&str> = last
@@ -211,7 +211,7 @@ fn read(file: &Path) -> anyhow::Result<Vec<Found>> {
                         .chain(launch.headers.keys())
                         .cloned()
                         .collect();
-                    // The user's own variables that it would be given.
+                    // Also list the user's environment variables that the server would receive.
                     found
                         .env
                         .extend(entry.to_string().split("${").skip(1).filter_map(|rest| {
@@ -292,7 +292,7 @@ pub(super) async fn import(client: &Client, args: ImportArgs, ctx: &Context) -> 
     }
     let mut known: Vec<McpServer> = client.get("/mcp/servers").await?;
     ctx.note(&preview(&found));
-    // A file in the working folder may have come with a stranger's repository.
+    // A file in the working directory may come from an untrusted repository.
     let agreed = args.yes
         || if approvals::can_ask(ctx) {
             approvals::prompt("Start and add them? [y/N] ")

@@ -64,7 +64,7 @@ pub(super) async fn nodes(ctx: &Context, names: &[String]) -> Result<Vec<Did>, C
     let mut twins = Vec::new();
     if names.iter().any(|name| node_id(name).is_none()) {
         let client = ctx.client()?;
-        // Any node can give a twin any name, so a name counts only where the user chose all nodes.
+        // Any node can give a twin any name, so names are only trusted in an invitation-only swarm.
         if is_closed(&client).await? {
             twins = client.get("/swarm/twins").await?;
         }
@@ -72,7 +72,7 @@ pub(super) async fn nodes(ctx: &Context, names: &[String]) -> Result<Vec<Did>, C
     names.iter().map(|name| node_called(name, &twins)).collect()
 }
 
-/// Whether only the invited can enter the swarm.
+/// Whether the swarm is invitation-only.
 async fn is_closed(client: &Client) -> Result<bool, CliError> {
     let membership: Membership = client.get("/swarm/members").await?;
     Ok(membership.admission == "invited")
@@ -83,7 +83,7 @@ fn node_id(name: &str) -> Option<Did> {
 }
 
 fn node_called(name: &str, twins: &[KnownTwin]) -> Result<Did, CliError> {
-    // A twin that claims a node's id as its name or DID must not get that node's place by it.
+    // Try node ids first, so that a twin cannot impersonate a node by using its id as a name or DID.
     if let Some(node) = node_id(name) {
         return Ok(node);
     }
@@ -117,7 +117,7 @@ pub(super) async fn say_who_does_not_lend(
     Ok(())
 }
 
-/// The nodes that lend `model` to this one now, where the user has let all of them into the swarm.
+/// The nodes that currently lend `model` to this one, provided that the swarm is invitation-only.
 pub(super) async fn lenders_of(client: &Client, model: &str) -> Result<Vec<Did>, CliError> {
     let view: ModelsView = match client.get("/models").await {
         Err(error) if error.is_node_down => return Err(no_such(model)),

@@ -1,4 +1,4 @@
-//! `pagi model pull`: from a folder, from the swarm, or after a yes from the model hub.
+//! `pagi model pull`: from a folder, from the swarm, or, with the user's consent, from the model hub.
 
 use std::{path::PathBuf, time::Instant};
 
@@ -48,7 +48,7 @@ pub(super) async fn pull(args: PullArgs, ctx: &Context, files: &Files) -> anyhow
             .find(|one| one.name == model.name)
     };
     let client = ctx.client()?;
-    // A node that does not run has no swarm to ask.
+    // If the node is not running, there are no peers to ask.
     let swarm: ModelsView = client.get("/models").await.unwrap_or_default();
     let mut missing = Vec::new();
     for model in wanted.iter().copied() {
@@ -91,7 +91,7 @@ pub(super) async fn pull(args: PullArgs, ctx: &Context, files: &Files) -> anyhow
             CliError::new(error.to_string(), "try again; what was downloaded is kept")
         })?;
     }
-    // It only lets the node prepare: the next goal finds the models anyway.
+    // Errors are ignored: the reload only lets the node prepare, and the next goal finds the models anyway.
     let _ = reload(ctx).await;
     let got: Vec<Installed> = wanted.into_iter().filter_map(installed).collect();
     ctx.show(&got, || {
@@ -112,7 +112,7 @@ fn announce(ctx: &Context, model: &Known, size: u64, source: &str) {
     ));
 }
 
-/// Takes `model` from the first of `peers` that gives all of it. Whether one did.
+/// Downloads `model` from the first of `peers` that serves all of it. Returns whether that succeeded.
 async fn from_swarm(
     ctx: &Context,
     client: &Client,
@@ -153,7 +153,7 @@ async fn from_swarm(
     false
 }
 
-/// Has the user's yes for a download of `models` from the hub, or fails.
+/// Gets the user's consent to download `models` from the hub, or fails.
 async fn may_use_hub(ctx: &Context, args: &PullArgs, models: &[&Known]) -> anyhow::Result<()> {
     let names: Vec<&str> = models.iter().map(|model| model.name).collect();
     let lacking = format!("no connected node gives {}", names.join(", "));
@@ -176,7 +176,7 @@ async fn may_use_hub(ctx: &Context, args: &PullArgs, models: &[&Known]) -> anyho
     Err(CliError::new(lacking, format!("add --yes to download {size} from {hub}")).into())
 }
 
-/// A line of progress that changes, on a terminal alone.
+/// A progress line that is redrawn in place. Only shown on a terminal.
 struct Line {
     terminal: bool,
     shown: Option<Instant>,

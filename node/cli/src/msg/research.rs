@@ -1,4 +1,4 @@
-//! Questions that twins of others work on, and their answers.
+//! Research questions to other users' twins, and their answers.
 
 use std::time::Duration;
 
@@ -16,8 +16,7 @@ use crate::{
     render,
 };
 
-/// Sends a message and, with `wait`, waits so many seconds for its answer; says meanwhile how far it
-/// is.
+/// Sends a message and waits up to `wait` seconds for its answer, printing progress meanwhile.
 pub(super) async fn exchange(
     client: &Client,
     twin_id: &str,
@@ -47,7 +46,7 @@ pub(super) async fn exchange(
     Ok(sent)
 }
 
-/// How far a message is whose answer is waited for.
+/// The delivery status of a message, shown while waiting for its answer.
 pub(super) fn progress(sent: &SentMessage, wait: u64) -> String {
     let reason = render::clean_line(sent.reason.as_deref().unwrap_or_default());
     let far = match sent.status.as_str() {
@@ -61,7 +60,7 @@ pub(super) fn progress(sent: &SentMessage, wait: u64) -> String {
     )
 }
 
-/// Waits for the answer to a message, for as long as that takes.
+/// Waits for the answer to a message, without a timeout.
 pub(super) async fn answer(
     client: &Client,
     twin_id: &str,
@@ -81,7 +80,7 @@ pub(super) async fn answer(
         if !of_thread || said["from"] != sent.to || said["id"] == sent.id {
             continue;
         }
-        // That a question was accepted is no answer to it yet.
+        // An acceptance is not the answer yet.
         if said["msg_type"] == ACCEPT {
             tell("accepted; it works on the answer …");
             continue;
@@ -96,7 +95,7 @@ pub(super) async fn answer(
     }
 }
 
-/// The failure that it is for the asker where the other twin declined to answer.
+/// The error to report if the other twin declined to answer.
 pub(super) fn declined(sent: &SentMessage) -> Option<CliError> {
     let reply = sent.reply.as_ref()?;
     (reply.msg_type == DECLINE).then(|| {
@@ -110,7 +109,7 @@ pub(super) fn declined(sent: &SentMessage) -> Option<CliError> {
     })
 }
 
-/// The failure that it is to have waited for an answer in vain.
+/// The error to report when no answer arrived in time.
 pub(super) fn unanswered(sent: &SentMessage, wait: u64) -> CliError {
     let is_question = sent.msg_type == PROPOSE;
     let next = match (sent.status.as_str(), is_question) {

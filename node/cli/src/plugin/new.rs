@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::{CliError, Context};
 
-/// The limit of a manifest.
+/// Maximum length of a plugin name, as the manifest requires.
 const LONGEST_NAME: usize = 64;
 
 macro_rules! template {

@@ -1,4 +1,4 @@
-//! The text of a service: systemd.service(5) and launchd.plist(5). Pure.
+//! Generates service files: systemd.service(5) and launchd.plist(5). No I/O.
 
 pub const LABEL: &str = "local.pagi";
 

@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 
 use crate::{CliError, Context, client::Client, lesson::Spoken, render, select::TwinArg};
 
-/// The largest skill in base64, with room to spare.
+/// Maximum size of a base64-encoded skill in bytes, with room to spare.
 const MAX_BYTES: usize = 24 << 20;
 
 /// `pagi skill export`.

@@ -87,7 +87,7 @@ async fn pair(
     Extension(caller): Extension<Caller>,
     JsonObject(wish): JsonObject<PairPhone>,
 ) -> Result<Json<Pairing>, Failure> {
-    // It could make tokens and start programs that outlast its removal.
+    // An admin phone could create tokens and start programs that outlast its removal.
     if wish.grant.rights.contains(&Right::Admin) {
         return Err(
             ApiError::invalid("a phone can have read, ask and approve, but not `admin`").into(),

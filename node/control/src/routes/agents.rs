@@ -48,7 +48,7 @@ fn agents(api: &Api) -> Result<&dyn OtherAgents, ApiError> {
     agents.ok_or_else(|| ApiError::Unavailable("this node speaks no A2A".into()))
 }
 
-/// With what lets a client keep it (A2A 1.0, section 8.6).
+/// Serves the card with caching headers (A2A 1.0, section 8.6).
 async fn card(State(api): State<Api>, headers: HeaderMap) -> Result<impl IntoResponse, Failure> {
     let card = a2a::server(&api)?
         .public_card(&a2a::origin(&api, &headers))

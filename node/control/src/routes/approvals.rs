@@ -1,4 +1,4 @@
-//! Calls that wait for the user's word.
+//! Tool calls that wait for the user's approval.
 
 use axum::{Extension, Json, extract::State};
 use pagi_api::{

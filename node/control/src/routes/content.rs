@@ -1,5 +1,5 @@
-//! Files, folders, pins, CAR files and garbage, by CID. Bodies of content are streams both ways:
-//! neither side holds more than a few blocks of it.
+//! Files, folders, pins and CAR files by CID, and garbage collection. Content is streamed in both directions:
+//! neither side buffers more than a few blocks.
 
 use std::sync::Arc;
 
@@ -144,8 +144,8 @@ fn content(api: &Api) -> Result<Arc<dyn Content>, Failure> {
         .ok_or_else(|| ApiError::Unavailable("this node keeps no content".into()).into())
 }
 
-/// A body of any length, as it comes. It must say that it is bytes: a web page of another origin
-/// cannot do that without asking first.
+/// A streamed body of any length. It must have a binary `Content-Type`, which a web page of another origin cannot
+/// send without a CORS preflight.
 struct Upload(ByteStream);
 
 impl FromRequest<Api> for Upload {
@@ -282,8 +282,8 @@ async fn import(
     Ok(Json(content(&api)?.import(body, query.into()).await?))
 }
 
-/// An answer that streams. Where the size is known it is promised, so that content that breaks off
-/// cannot pass for whole; where it is not, the chunks are not ended.
+/// A streaming response. Truncated content must not look complete: `Content-Length` is set if the size is known,
+/// and otherwise a failure omits the final chunk.
 fn download(api: &Api, found: ContentBody, kind: &'static str) -> Response {
     let closing = Box::pin(api.work.closing());
     let body = found.body.map(|piece| {

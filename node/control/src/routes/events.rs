@@ -202,7 +202,7 @@ async fn follow(
     Ok(api.stream(shown))
 }
 
-/// Who may approve but not read learns only that there is news of approvals.
+/// A caller with `approve` but without `read` learns only that approvals have changed.
 fn approval_hint(mut logged: LoggedEvent) -> Option<LoggedEvent> {
     (logged.event.payload, logged.event.subject) = (Value::Null, None);
     (logged.event.source == "approvals").then_some(logged)
@@ -242,7 +242,7 @@ fn page_size(limit: Option<usize>) -> usize {
     limit.unwrap_or(DEFAULT_PAGE).min(LARGEST_PAGE)
 }
 
-/// The place a reconnecting client saw last.
+/// The sequence number of the last event that a reconnecting client received.
 fn last_event_id(headers: &HeaderMap) -> Result<Option<u64>, Failure> {
     let Some(value) = headers
         .get(&LAST_EVENT_ID)

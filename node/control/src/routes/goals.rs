@@ -28,10 +28,10 @@ use crate::{
 };
 
 const TAG: &str = "goals";
-/// Steps and pieces of text a slow reader may lag behind; what exceeds it is not shown to it.
+/// How many steps and text chunks are queued for a slow client; further ones are dropped.
 const PROGRESS_QUEUE: usize = 1024;
-/// How long the head of an event stream waits for news, so that a goal that is turned down at once
-/// is answered with a problem and its status.
+/// How long an event stream's headers wait for the first event, so that a goal that is rejected at once gets a
+/// problem document with the right HTTP status.
 const FIRST_NEWS: Duration = Duration::from_secs(1);
 
 pub(super) fn routes() -> Vec<Route> {
@@ -113,8 +113,8 @@ async fn interact(
     headers: HeaderMap,
     JsonObject(mut request): JsonObject<GoalRequest>,
 ) -> Result<Response, Failure> {
-    // The user's words count as permission for a call, and those of a visitor do not. Rules go by the
-    // origin too, so only an admin chooses it.
+    // A user's goal counts as permission for a tool call; a visitor's does not. Rules also match on the origin, so
+    // only an admin may choose it.
     if !caller.may(Right::Approve) {
         (request.origin, request.attended) = (Origin::Visitor, false);
     } else if !caller.may(Right::Admin) {
@@ -159,14 +159,14 @@ pub(super) fn wants_stream(headers: &HeaderMap) -> bool {
 
 type GoalTask = JoinHandle<Option<Result<Interaction, ApiError>>>;
 
-/// A goal being watched. `goal` is there until it has ended, `ended` from then until it was shown.
+/// A goal being streamed. `goal` is set while it runs; `ended` then holds its outcome until that is sent.
 struct Running {
     progress: mpsc::Receiver<Progress>,
     goal: Option<GoalTask>,
     ended: Option<Result<Interaction, ApiError>>,
 }
 
-/// The events of a goal: `first`, what is reported of it, and how it ends.
+/// The events of a goal: `first`, then its progress, then its outcome.
 fn watch(
     first: Option<sse::Event>,
     running: Running,
@@ -190,7 +190,7 @@ fn watch(
                 }
             }
         }
-        // What was reported just before the end.
+        // Drain the progress that was reported just before the end.
         while let Ok(progress) = running.progress.try_recv() {
             if let Some(event) = shown(&progress) {
                 return Some((event, (None, Some(running))));
@@ -204,8 +204,8 @@ fn watch(
     })
 }
 
-/// The event for `progress`. The end is shown once and from the outcome itself, because a report of
-/// it may have been dropped.
+/// The event for `progress`. `Done` gives none: it may be dropped from the queue, so the final event is built from
+/// the goal's outcome instead.
 fn shown(progress: &Progress) -> Option<sse::Event> {
     match progress {
         Progress::Step(_) => Some(event("step", progress)),

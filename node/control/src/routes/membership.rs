@@ -1,4 +1,4 @@
-//! Who belongs to the swarm, invitations to it, and the network the node stands in.
+//! Swarm membership, invitations, and the node's network status.
 
 use axum::{Json, extract::State};
 use pagi_api::membership::{

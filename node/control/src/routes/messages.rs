@@ -21,7 +21,7 @@ use crate::{
 const TAG: &str = "messages";
 const DEFAULT_MESSAGES: usize = 100;
 const MOST_MESSAGES: usize = 1000;
-/// What a packed message may come as.
+/// The accepted media types of a packed message.
 const PACKED: &[&str] = &[
     "application/didcomm-encrypted+json",
     "application/didcomm-signed+json",

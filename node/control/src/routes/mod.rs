@@ -1,6 +1,6 @@
 //! The table of routes, and the router built from it.
 //!
-//! Each submodule holds some handlers and, beside them, their rows of the table.
+//! Each submodule holds some handlers and their rows of the table.
 
 mod access;
 mod agents;
@@ -51,7 +51,7 @@ use crate::{
     work::{Work, run_to_the_end},
 };
 
-/// What handlers work with.
+/// The state shared by all handlers.
 #[derive(Clone)]
 pub(crate) struct Api {
     pub(crate) node: Arc<dyn Node>,
@@ -62,7 +62,7 @@ pub(crate) struct Api {
     pub(crate) holders: Arc<crate::holders::Holders>,
     pub(crate) phones: Arc<crate::phone::PhoneListener>,
     pub(crate) friends: Arc<crate::friends::FriendListener>,
-    /// Where a browser reaches it.
+    /// The TCP address at which a browser reaches the API.
     pub(crate) address: Option<std::net::SocketAddr>,
 }
 
@@ -99,7 +99,7 @@ fn problem_event(error: &ApiError) -> sse::Event {
     event("problem", &error.problem())
 }
 
-/// Every route, in the order of the document.
+/// Every route, in the order of the OpenAPI document.
 pub(crate) fn table() -> Vec<Route> {
     [
         events::routes(),
@@ -128,8 +128,8 @@ pub(crate) fn table() -> Vec<Route> {
     .collect()
 }
 
-/// The routes of the control API over `node`, behind `guard`, for embedding in a server of one's
-/// own; [`crate::serve`] is the whole thing.
+/// The routes of the control API over `node`, behind `guard`, for embedding in another server. [`crate::serve`]
+/// runs a complete server.
 pub fn router(node: Arc<dyn Node>, guard: Guard, max_body_bytes: usize, limits: Limits) -> Router {
     build(
         Api {
@@ -147,7 +147,7 @@ pub fn router(node: Arc<dyn Node>, guard: Guard, max_body_bytes: usize, limits: 
     )
 }
 
-/// As [`router`], with the server's own bookkeeping of work in flight.
+/// Like [`router`], but uses the server's own tracking of work in flight.
 pub(crate) fn build(api: Api, guard: Guard) -> Router {
     Routes::new(api, guard.is_for_phones()).behind(guard)
 }
@@ -190,12 +190,12 @@ fn unguarded(api: Api, for_phones: bool) -> (Router, Vec<&'static str>) {
         if !route.open {
             router = router.route(route.path, route.handler.route_layer(only(route.needs)));
         } else if !for_phones {
-            // What is open to this machine is not thereby open to its network.
+            // Routes that need no token on this machine are not exposed to the local network.
             open.push(route.path);
             router = router.route(route.path, route.handler);
         }
     }
-    // A client may wait for its task for days, so these too are outside the time limit.
+    // A client may wait days for its task, so the A2A routes are also exempt from the response timeout.
     let mut a2a = Router::new();
     for path in crate::a2a::PATHS.into_iter().filter(|_| !for_phones) {
         a2a = a2a.route(
@@ -207,7 +207,7 @@ fn unguarded(api: Api, for_phones: bool) -> (Router, Vec<&'static str>) {
         .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
         .layer(from_fn_with_state(api.clone(), run_to_the_end))
-        // Outside that layer, because a closed connection is how an MCP client cancels.
+        // Outside `run_to_the_end`, because an MCP client cancels by closing the connection.
         .route("/mcp", crate::mcp::route(&api).layer(only(Needs::ADMIN)))
         .merge(a2a)
         .layer(from_fn(name_route))
@@ -229,8 +229,8 @@ async fn wrong_method(method: Method, OriginalUri(uri): OriginalUri) -> Failure 
     Failure::method_not_allowed(format!("{path} does not take {method}"))
 }
 
-/// `outer` as JSON, and beside its fields those of `inner` whose names are free: clients of the prototype
-/// look for them there.
+/// `outer` as JSON, plus the fields of `inner` whose names are not taken. Clients of the prototype
+/// expect them at the top level.
 fn beside(outer: &impl Serialize, inner: Value) -> Result<Value, Failure> {
     let mut outer = serde_json::to_value(outer)
         .map_err(|error| Failure::from(ApiError::Internal(error.to_string())))?;

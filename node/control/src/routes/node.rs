@@ -1,4 +1,4 @@
-//! The node itself: how it does, who it is, and what it offers.
+//! The node itself: its health, its identity, and what it offers.
 
 use std::sync::LazyLock;
 

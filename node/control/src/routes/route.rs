@@ -15,17 +15,17 @@ use crate::rights::{Needs, Scope};
 /// Writes a type's JSON Schema, or a reference to it.
 pub(crate) type Schema = fn(&mut SchemaGenerator) -> Value;
 
-/// What a route takes in its body.
+/// The request body of a route.
 pub(crate) struct Takes {
     pub(crate) schema: Schema,
     pub(crate) required: bool,
-    /// A body that works, JSON.
+    /// A valid example body, as JSON.
     pub(crate) example: &'static str,
-    /// What it may come as.
+    /// The accepted media types.
     pub(crate) media_types: &'static [&'static str],
 }
 
-/// What a route answers, in one media type.
+/// The response of a route, in one media type.
 pub(crate) struct Gives {
     pub(crate) media_type: &'static str,
     pub(crate) schema: Schema,
@@ -37,7 +37,7 @@ pub(crate) struct Route {
     pub(crate) method: Method,
     pub(crate) path: &'static str,
     pub(crate) handler: MethodRouter<Api>,
-    /// What the path's variable is here, where another method of the path gave it its name.
+    /// The documented name of the path variable, if another method on the same path named it differently.
     pub(crate) variable: Option<&'static str>,
     pub(crate) tag: &'static str,
     pub(crate) summary: &'static str,
@@ -90,19 +90,19 @@ impl Route {
         Self::new(Method::DELETE, path, routing::delete(handler))
     }
 
-    /// The path's variable is this one here, whatever it is called.
+    /// Documents the path variable as `name`, whatever the path calls it.
     pub(crate) fn variable(mut self, name: &'static str) -> Self {
         self.variable = Some(name);
         self
     }
 
-    /// Its group and what it does, in a few words.
+    /// Sets the OpenAPI tag and summary.
     pub(crate) fn about(mut self, tag: &'static str, summary: &'static str) -> Self {
         (self.tag, self.summary) = (tag, summary);
         self
     }
 
-    /// What else there is to know.
+    /// Sets the longer description.
     pub(crate) fn detail(mut self, detail: &'static str) -> Self {
         self.detail = detail;
         self
@@ -114,7 +114,8 @@ impl Route {
         self
     }
 
-    /// A token for one twin may call it too. A twin in the path is checked; any other is up to the handler.
+    /// Also admits tokens limited to one twin. A `{twin_id}` in the path is checked; otherwise the
+    /// handler must check.
     pub(crate) fn per_twin(mut self) -> Self {
         self.needs.scope = if self.path.contains("{twin_id}") {
             Scope::Path
@@ -180,7 +181,7 @@ impl Route {
         self.gives_as("application/json", schema_of::<T>, "Done.")
     }
 
-    /// It answers something else, described in words too.
+    /// Adds a response with this media type, schema and description.
     pub(crate) fn gives_as(
         mut self,
         media_type: &'static str,

@@ -1,4 +1,4 @@
-//! Goals by time and by event.
+//! Schedules: goals triggered by time or by an event.
 
 use axum::{Extension, Json, extract::State, http::StatusCode};
 use pagi_api::{
@@ -68,7 +68,7 @@ async fn visible(api: &Api, caller: &Caller) -> Result<Vec<Schedule>, ApiError> 
     Ok(all)
 }
 
-/// The number of a schedule that the caller may know of.
+/// Parses a schedule's id, which must be visible to the caller.
 async fn number(api: &Api, caller: &Caller, Segment(id): Segment) -> Result<u64, ApiError> {
     let mut number = id.parse().ok();
     if caller.twin().is_some() {
@@ -81,7 +81,7 @@ async fn number(api: &Api, caller: &Caller, Segment(id): Segment) -> Result<u64,
     })
 }
 
-/// The address of a web hook is often its password.
+/// Hides the web hook's URL from non-admins, because it often contains a secret.
 fn shown(caller: &Caller, mut schedule: Schedule) -> Schedule {
     if !caller.may(Right::Admin) {
         schedule.spec.webhook = schedule.spec.webhook.map(|_| "a web hook".into());
@@ -128,7 +128,7 @@ async fn runs(
     }
     runs.truncate(which.limit.unwrap_or(50));
     if !caller.may(Right::Admin) {
-        // It may quote a web hook's address.
+        // A delivery error may quote a web hook's URL.
         for error in runs
             .iter_mut()
             .filter_map(|run| run.delivery_error.as_mut())

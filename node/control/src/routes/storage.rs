@@ -1,4 +1,4 @@
-//! Storage that stays. Each change answers with all that is set up afterwards.
+//! Durable storage: pinning services, friends and policies. A change responds with the resulting setup.
 
 use axum::{Json, extract::State};
 use pagi_api::{ApiError, storage::*};
@@ -19,7 +19,7 @@ type Pins = Result<Json<Vec<RemotePin>>, Failure>;
 pub(super) fn routes() -> Vec<Route> {
     let changes = |route: Route, summary| route.about(TAG, summary).gives::<StorageView>();
     let of_pins = |route: Route, summary| route.about(TAG, summary).gives::<Vec<RemotePin>>();
-    // One type of handler for all three keeps the program small.
+    // One handler type for all three routes keeps the binary small.
     let removal = |path, what| Route::delete(path, move |api, name| remove(api, name, what));
     let pinning = |path, adds| Route::post(path, move |api, name, it| pin(api, name, it, adds));
     vec![
@@ -93,7 +93,7 @@ async fn remove(api: State<Api>, Segment(name): Segment, what: Removed) -> View 
         Removed::Policy => storage.remove_policy(&name).await?,
         Removed::Friend => {
             storage.remove_friend(&name).await?;
-            // An address that is still not available is tried again by itself.
+            // An address that is still unavailable is retried in the background.
             let _ = friends::settle(&api).await;
         }
     }

@@ -1,4 +1,4 @@
-//! Counts what the twins do since the node started, from the event log, for `/metrics`.
+//! Counts the twins' activity since the node started, from the event log, for `/metrics`.
 
 use std::sync::{
     Arc,
@@ -9,7 +9,7 @@ use pagi_messages::EventType;
 use pagi_store::{EventFilter, Store};
 use serde_json::Value;
 
-/// Name, help, the events it counts, and what one adds by its payload.
+/// Name, help text, the event type counted, and the increment for an event's payload.
 type Counter = (&'static str, &'static str, EventType, fn(&Value) -> u64);
 
 #[rustfmt::skip]
@@ -46,7 +46,7 @@ impl Activity {
         }
     }
 
-    /// Name, help and value of each.
+    /// The name, help text and value of each counter.
     pub(super) fn read(&self) -> impl Iterator<Item = (&str, &str, u64)> {
         COUNTERS
             .iter()

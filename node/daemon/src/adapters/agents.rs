@@ -134,7 +134,7 @@ impl Host for Twins {
                 decision: Answer::No,
                 values: Default::default(),
             };
-            // It fails if the user has just answered.
+            // This fails if the user has just answered.
             let _ = self.mind.decide(*id, no).await;
         }
     }

@@ -1,7 +1,7 @@
-//! Notices: orders, rotations, releases, credentials and status lists, on their way to and from other nodes.
+//! Sends and receives notices: orders, rotations, releases, credentials and status lists.
 //!
-//! A notice is gossiped when it is made. A node that was not there asks the peers it meets, and one of
-//! them now and then, for those they hold: [`ASK`] as a request, a list of notices as the reply.
+//! A notice is gossiped when it is created. To catch up, a node asks each peer that connects, and one peer
+//! periodically, for the notices it holds: [`Request::Notices`] as a request, a list of notices as the reply.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,31 +21,31 @@ use pagi_twin::{Mind, TwinError};
 use pagi_update::{Offer, Updater};
 use serde_json::Value;
 
-/// How long that answer may take.
+/// Timeout of a request for status lists.
 const ASK_LISTS_TIME: Duration = Duration::from_secs(5);
-/// Most peers asked for status lists, all at the same time.
+/// Maximum number of peers asked for status lists, all concurrently.
 const ASKED_FOR_LISTS: usize = 16;
-/// How long an answer may take.
+/// Timeout of a request for a peer's notices.
 const ASK_TIME: Duration = Duration::from_secs(10);
-/// How long a peer that has just come may take to be let in, and the pause between two looks.
+/// How long to wait for a newly connected peer to be admitted.
 const LET_IN_TIME: Duration = Duration::from_secs(15);
 const LET_IN_PAUSE: Duration = Duration::from_secs(2);
-/// How often a peer is asked again.
+/// Interval between periodic requests for notices.
 const ASK_PERIOD: Duration = Duration::from_secs(30);
-/// Most notices of one kind in an answer.
+/// Maximum number of notices of one kind in a reply.
 const MAX_OF_A_KIND: usize = MAX_NOTICES / 5;
-/// Bytes of the longest answer.
+/// Maximum size of a reply, in bytes.
 const MAX_ANSWER: usize = 512 * 1024;
 
-/// Whose orders to stop count.
+/// Whose stop orders this node obeys.
 pub struct Authority {
     /// The swarm's founders.
     pub founders: Vec<Did>,
-    /// Whether those of an elected node do as well.
+    /// Whether the elected MO's orders are obeyed too.
     pub obeys_orchestrator: bool,
 }
 
-/// The board that notices are put up on.
+/// Publishes, receives and serves notices.
 pub struct Board {
     swarm: Swarm,
     hive: Hive,
@@ -82,12 +82,12 @@ impl Board {
         }
     }
 
-    /// The swarm's name, as orders have it.
+    /// The swarm's name as it appears in orders.
     pub fn swarm_name(&self) -> &str {
         &self.swarm_name
     }
 
-    /// On what ground `did` may give orders here, if on any. This node's own user needs no mandate.
+    /// The rank that entitles `did` to give orders here, if any. This node's own user needs no mandate.
     pub fn rank(&self, did: &Did) -> Option<Rank> {
         if self.authority.founders.contains(did) {
             return Some(Rank::Founder);
@@ -102,7 +102,7 @@ impl Board {
         (mo.as_ref() == Some(did)).then_some(Rank::Orchestrator)
     }
 
-    /// Takes a notice in, whoever brings it: each carries its own proof.
+    /// Processes a notice from any sender: each notice carries its own proof.
     pub async fn hear(&self, notice: &Notice) -> Heard {
         match notice {
             Notice::Rotation { statement } => self.hear_rotation(statement).await,
@@ -127,7 +127,8 @@ impl Board {
                         tracing::warn!(stopped = ?self.mind.stopped(None), "an order was taken");
                         Heard::New
                     }
-                    // One from the future may be from a clock that is a little ahead.
+                    // An order dated in the future is not treated as bad: its author's clock may be slightly
+                    // ahead.
                     Err(TwinError::Order(OrderRefused::TooLong)) => {
                         Heard::Bad("an order that cannot be".to_owned())
                     }
@@ -147,7 +148,7 @@ impl Board {
         }
     }
 
-    /// Issues a credential; where it is `public`, the swarm is told.
+    /// Issues a credential, and announces it to the swarm if it is `public`.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -171,7 +172,7 @@ impl Board {
         Ok(issued)
     }
 
-    /// Tells the swarm what an issuer has taken back.
+    /// Announces an issuer's status lists (its revocations) to the swarm.
     ///
     /// # Errors
     /// [`ApiError`].
@@ -182,11 +183,11 @@ impl Board {
         Ok(())
     }
 
-    /// Verifies a credential. Where nothing is known here of what its issuer took back, the issuer's
-    /// node and others in reach are asked.
+    /// Verifies a credential. If the issuer's revocations are unknown here, asks the issuer's node and other
+    /// connected peers for them.
     ///
     /// # Errors
-    /// [`Doubt`]; also where nobody can tell whether it was revoked.
+    /// [`Doubt`], also if the revocation status cannot be determined.
     pub async fn check(&self, credential: &Value) -> Result<Verified, Doubt> {
         let issuer = match self.credentials.check(credential) {
             Err(Doubt::Unchecked(issuer)) => issuer,
@@ -205,8 +206,8 @@ impl Board {
         self.credentials.check(credential)
     }
 
-    /// Asks peers for the status lists of an issuer. All that come are kept: one may know of a
-    /// revocation that another missed.
+    /// Asks peers for an issuer's status lists. All replies are kept: one peer may know of a revocation that
+    /// another missed.
     async fn seek_lists(&self, issuer: &Did) {
         let twins = self.hive.known_twins().into_iter();
         let home = twins.filter(|twin| twin.presence.did == *issuer);
@@ -234,8 +235,8 @@ impl Board {
             Ok(rotation) => rotation,
             Err(error) => return Heard::Bad(error.to_string()),
         };
-        // Anybody can make keys and change them: only those one has to do with are remembered, and those
-        // of twins that are here. Their nodes announce the new key before this is heard.
+        // Anybody can create and rotate keys, so only rotations of DIDs this node deals with, and of twins that
+        // are online, are stored. A twin's node announces the new key before the rotation arrives.
         let (old, new) = (&rotation.old, &rotation.new);
         let contact = self.mind.deals_with(old);
         let twins = self.hive.known_twins();
@@ -255,7 +256,7 @@ impl Board {
         }
     }
 
-    /// Tells the swarm. A failure is logged: those who ask later are told as well.
+    /// Gossips a notice. A failure is only logged: peers still get the notice when they ask later.
     pub async fn post(&self, notice: Notice) {
         let nonce = uuid::Uuid::new_v4().as_u64_pair().0 >> 1;
         let sent = match to_dag_cbor(&Announcement { notice, nonce }) {
@@ -272,7 +273,7 @@ impl Board {
         }
     }
 
-    /// Judges a gossiped notice.
+    /// Validates and processes a gossiped notice.
     pub async fn gossip(&self, message: GossipMessage) {
         let heard = match from_dag_cbor::<Announcement>(&message.data) {
             Ok(announcement) => self.hear(&announcement.notice).await,
@@ -288,7 +289,7 @@ impl Board {
         }
     }
 
-    /// What others are told who ask.
+    /// The notices served to peers that ask.
     fn held(&self) -> Vec<Notice> {
         let orders = self.mind.orders();
         let mut held: Vec<Notice> = orders
@@ -347,14 +348,14 @@ impl Board {
         }
     }
 
-    /// The connected peers that are let in: what strangers hold is not worth the work.
+    /// The connected peers that are admitted. Notices held by other peers are not worth processing.
     pub async fn let_in(&self) -> Vec<String> {
         let peers = self.swarm.peers().await.unwrap_or_default().into_iter();
         let inside = peers.filter(|peer| peer.admitted);
         inside.map(|peer| peer.peer_id).collect()
     }
 
-    /// Asks a peer that has just come for the notices it holds, and takes them in once it is let in.
+    /// Waits for a newly connected peer to be admitted, then fetches and processes its notices.
     pub async fn ask(&self, peer_id: &str) {
         let inside = async {
             while !self.let_in().await.iter().any(|inside| inside == peer_id) {
@@ -368,17 +369,17 @@ impl Board {
             .notices_of(peer_id, Request::Notices.encode(b""), ASK_TIME)
             .await;
         notices.truncate(MAX_NOTICES);
-        // Only lists of those are kept who issued a credential that is here.
+        // Status lists go last: a list is only kept if a credential of its issuer is already stored.
         notices.sort_by_key(|notice| matches!(notice, Notice::StatusList { .. }));
         for notice in &notices {
-            // The rest may hold none the less.
+            // The remaining notices may still be valid.
             if let Heard::Bad(reason) = self.hear(notice).await {
                 tracing::debug!(peer_id, reason, "a peer holds a notice that does not hold");
             }
         }
     }
 
-    /// Asks one peer after another, now and then, and tidies up; never returns.
+    /// Periodically asks the next peer for notices and removes expired credentials. Never returns.
     pub async fn keep_asking(self: Arc<Self>) {
         let mut turn = 0_usize;
         loop {
@@ -395,7 +396,7 @@ impl Board {
     }
 }
 
-/// As many of these notices as one answer may hold.
+/// Encodes as many of the notices as fit in one reply.
 fn fitting(mut held: Vec<Notice>) -> Vec<u8> {
     loop {
         match to_dag_cbor(&held) {

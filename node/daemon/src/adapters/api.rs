@@ -1,4 +1,4 @@
-//! The node as its control API sees it; its concerns beyond a line or two are in files of their own.
+//! The node's implementation of the control API. Longer handlers are in submodules.
 
 mod daily;
 mod library;
@@ -53,7 +53,7 @@ pub struct PagiNode {
     pub(super) gateway: Arc<Gateway>,
     pub(super) mcp_servers: Arc<pagi_gateway::McpServers>,
     pub(super) agents: pagi_gateway::Agents,
-    /// Set as the node starts: it needs the node.
+    /// Set during startup, because the server needs the finished node.
     pub(super) a2a: std::sync::OnceLock<Arc<pagi_a2a::Server>>,
     pub(super) scheduler: Arc<pagi_schedule::Scheduler>,
     pub(super) pinning: Arc<pagi_pinning::Pinning>,
@@ -66,7 +66,7 @@ pub struct PagiNode {
     pub(super) keeper: Arc<MailboxServer>,
     pub(super) heard: Arc<Heard>,
     pub(super) started: Instant,
-    /// Held while the user's bans are changed, of which each change writes all.
+    /// Held while the user's bans are changed, because each change rewrites the whole list.
     pub(super) banning: tokio::sync::Mutex<()>,
 }
 
@@ -304,7 +304,7 @@ impl Node for PagiNode {
                 None => Ok(()),
             }
         };
-        // Side by side, so that both are in one commit.
+        // Run concurrently, so that both writes share one commit.
         let (seq, sent) = tokio::join!(self.store.append_event(event.clone()), share);
         let seq = seq?;
         sent?;
@@ -499,7 +499,7 @@ impl Node for PagiNode {
         let before = self.artifact(cid).await;
         review::review(&self.hive, cid, Err(request.reason)).await?;
         let mut view = self.artifact(cid).await?;
-        // What waited for a person here was offered to nobody.
+        // An artifact that awaited review on this node was never offered to other nodes.
         if before.is_ok_and(|before| before.status != ArtifactStatus::Review) {
             view.elsewhere = review::left_to_others(&self.hive);
         }

@@ -1,10 +1,10 @@
-//! Blocks asked for twice: over bitswap, and by a private request to the nodes that may have them.
+//! Fetches blocks in two ways: over bitswap, and by a private request to the nodes that may have them.
 //!
-//! Bitswap gets a head start; then both ways run together and the first answer counts. The request
-//! reaches nodes by name, over connections made for it, and in a gated swarm also where one side has
-//! not let the other in yet and its bitswap is deaf.
+//! Bitswap gets a head start; then both run concurrently and the first answer wins. The request addresses
+//! specific nodes and dials them if needed. In a gated swarm it also works while one side has not admitted the
+//! other yet and so ignores its bitswap messages.
 //!
-//! Asked by [`Request::Block`]. Every member of the swarm may ask.
+//! The request is [`Request::Block`]. Every member of the swarm may send it.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -20,24 +20,24 @@ use pagi_messages::{
 };
 use pagi_swarm::{InboundRequest, Swarm, SwarmError};
 
-/// Nodes asked at the same time.
+/// Maximum number of nodes asked concurrently.
 const MAX_ASKED: usize = 16;
 /// How long bitswap is tried alone.
 pub const HEAD_START: Duration = Duration::from_millis(200);
-/// Time between two rounds of asking: a node may connect, or get the block, meanwhile.
+/// Delay between rounds of requests: a node may connect, or get the block, meanwhile.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// A block, and the node that gave it where one was asked.
+/// A block and, if it came by private request, the node that sent it.
 pub struct Asked {
     pub block: Vec<u8>,
     pub by: Option<String>,
 }
 
-/// Fetches a block: from here, over bitswap, or from `providers` and the connected nodes.
+/// Fetches a block: locally, over bitswap, or from `providers` and the connected nodes.
 ///
 /// # Errors
-/// [`SwarmError::Timeout`] when nobody delivered it in time, [`SwarmError::TooLarge`] when each of the
-/// `providers` says that what it has is larger than any block, and as [`Swarm::get_block`].
+/// [`SwarmError::Timeout`] if no node delivered it in time, [`SwarmError::TooLarge`] if all `providers` report
+/// that it exceeds the block size limit, and the errors of [`Swarm::get_block`].
 pub async fn fetch(
     swarm: &Swarm,
     cid: &Cid,
@@ -48,8 +48,8 @@ pub async fn fetch(
     Ok(asked.block)
 }
 
-/// As [`fetch`], with another head start for bitswap. `first` is asked alone before the others are,
-/// since each that has a block sends it.
+/// Like [`fetch`], with a custom head start for bitswap. `first` is asked alone before the others, because
+/// every node that has the block sends a copy.
 ///
 /// # Errors
 /// As [`fetch`].
@@ -61,7 +61,7 @@ pub async fn fetch_asking(
     head_start: Duration,
     time: Duration,
 ) -> Result<Asked, SwarmError> {
-    // Bitswap looks here first, and then needs no head start.
+    // Bitswap checks the local store first, so a local block is returned at once.
     let over_bitswap = async {
         let block = swarm.get_block(cid, providers, time).await?;
         Ok(Ok(Asked { block, by: None }))
@@ -73,12 +73,12 @@ pub async fn fetch_asking(
     };
     type Answer = Result<Result<Asked, SwarmError>, SwarmError>;
     let both: [BoxFuture<'_, Answer>; 2] = [Box::pin(over_bitswap), Box::pin(by_request)];
-    // What those who announced it say of its size is an answer too.
+    // The providers' report that the block is too large also counts as an answer.
     select_ok(both).await?.0
 }
 
-/// Asks nodes until one has the block, or all `providers` have something too large; pending for ever
-/// where none has. What others say of its size proves nothing.
+/// Asks nodes until one has the block or all `providers` report it as too large; otherwise never returns. Size
+/// reports from other nodes prove nothing.
 async fn ask(
     swarm: &Swarm,
     cid: &Cid,
@@ -125,8 +125,7 @@ async fn ask(
     }
 }
 
-/// Asks one node; what it sends is checked, and kept as bitswap would keep it, for the next node
-/// that asks.
+/// Asks one node. The block is verified and stored as bitswap would store it, to serve other nodes.
 async fn ask_one(
     swarm: &Swarm,
     cid: &Cid,

@@ -1,4 +1,4 @@
-//! The playbook history of a node that does not run, checked as it lies on disk.
+//! Verifies the on-disk playbook history of a stopped node.
 
 use std::path::{Path, PathBuf};
 
@@ -33,10 +33,10 @@ impl Content for OnDisk {
     }
 }
 
-/// What a check came to, for people.
+/// Converts a verification result into a report for the user.
 ///
 /// # Errors
-/// The error itself where it says nothing of the history.
+/// Passes on any error that is not about the history.
 pub fn told(
     checked: Result<Verification, HiveError>,
     (head, revisions): (String, usize),
@@ -56,10 +56,10 @@ pub fn told(
     })
 }
 
-/// Checks the history in `store`, that of the node in `data_dir`.
+/// Verifies the history in `store`, which belongs to the node in `data_dir`.
 ///
 /// # Errors
-/// [`CliError`] where the store cannot be read, or does not say what its playbook starts from.
+/// [`CliError`] if the store cannot be read or the playbook's genesis cannot be determined.
 pub async fn stopped(data_dir: &Path, store: &Store) -> Result<PlaybookCheck, CliError> {
     let unreadable = |error: &dyn std::fmt::Display| {
         CliError::new(
@@ -77,7 +77,7 @@ pub async fn stopped(data_dir: &Path, store: &Store) -> Result<PlaybookCheck, Cl
     told(checked, (head, revisions.len())).map_err(|error| unreadable(&error))
 }
 
-/// What the playbook in the store starts from.
+/// The genesis of the playbook in the store.
 fn genesis(data_dir: &Path, store: &Store) -> Result<Genesis, CliError> {
     let network = match store.swarm() {
         Ok(Some(network)) => network,

@@ -19,14 +19,14 @@ use pagi_swarm::{
 
 use super::blocks::{self, Asked};
 
-/// Longest wait for one block, unless the user says otherwise.
+/// Default timeout for fetching one block, in seconds.
 const TIMEOUT_S: u64 = 30;
-/// Head start of bitswap: many blocks are on their way then, and each that is asked
-/// for by request as well comes twice.
+/// Head start of bitswap. Many blocks are in flight at once, and each one that is also requested privately
+/// arrives twice.
 const HEAD_START: Duration = Duration::from_secs(1);
-/// Nodes named in an error.
+/// Maximum number of nodes named in an error message.
 const NAMED: usize = 4;
-/// Pins announced in the DHT after a start.
+/// Maximum number of pins announced in the DHT after startup.
 const ANNOUNCED: usize = 1000;
 
 /// The node's content.
@@ -54,7 +54,7 @@ impl ContentNode {
         })
     }
 
-    /// What a failure means to the user; it says whom a block was asked of.
+    /// Converts a failure into a user-facing error that names the peers asked for the block.
     async fn explain(&self, error: ContentError, fetch: &Fetch) -> ApiError {
         let ContentError::Unavailable { cid } = &error else {
             return content_error(error);
@@ -72,7 +72,7 @@ impl ContentNode {
         ApiError::Timeout(format!("{cid} was not found within {seconds} s: {whom}"))
     }
 
-    /// Lets the swarm find content in the background.
+    /// Announces content in the DHT, in the background.
     fn announce(&self, cid: Cid) {
         let swarm = self.swarm.clone();
         tokio::spawn(async move {
@@ -99,7 +99,7 @@ impl ContentNode {
     }
 }
 
-/// Announces the pinned content again: what the DHT knows of this node ends with the process.
+/// Announces the pinned content again: this node's DHT records do not outlive the process.
 pub async fn announce_pins(swarm: Swarm) {
     let pins = swarm.pins().await.unwrap_or_default();
     for pin in pins.into_iter().filter(|pin| pin.recursive).take(ANNOUNCED) {
@@ -110,7 +110,7 @@ pub async fn announce_pins(swarm: Swarm) {
     }
 }
 
-/// Blocks from here, else from the network.
+/// Reads blocks from the local store, or else from the network.
 struct Fetcher {
     swarm: Swarm,
     time: Duration,
@@ -341,7 +341,7 @@ impl Content for ContentNode {
     async fn export(&self, cid: &str, fetch: Fetch) -> Result<ContentBody, ApiError> {
         let root = parse_cid(cid)?;
         let source = self.source(&fetch);
-        // The root first, so that what cannot be had at all is an error and no empty CAR.
+        // Fetch the root first, so that unavailable content gives an error instead of an empty CAR.
         if let Err(error) = source.block(&root).await {
             let error = match error {
                 SwarmError::Timeout => ContentError::Unavailable { cid: root },

@@ -1,8 +1,7 @@
-//! The MO's task suite, run by the planner in a sandbox: no twin, no memory, no network, and of all
-//! tools only those of this program that read.
+//! The MO's task suite, run by the planner in a sandbox: no twin, no memory, no network, and only the built-in
+//! read-only tools.
 //!
-//! Both playbooks see the same tools and the same results: a tool that was called with the same
-//! parameters before answers from what it said then.
+//! Both playbooks see the same tools and the same results: results are cached by tool and parameters.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,10 +30,10 @@ use serde_json::Value;
 use super::gateway::{Gateway, info};
 use pagi_cli::CliError;
 
-/// Time for a whole evaluation.
+/// Timeout of a whole evaluation.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Time for the calls of one plan. A lesson may ask for calls that wait, and must not use up the time
-/// for all other tasks with them: what takes longer has not reached its goal.
+/// Timeout for the calls of one plan. A lesson may ask for slow calls, which must not use up the time of all
+/// other tasks. A plan that times out has not reached its goal.
 const PLAN_PATIENCE: Duration = Duration::from_secs(5);
 
 type Results = BTreeMap<String, Result<Value, CallFailure>>;
@@ -43,7 +42,7 @@ type Results = BTreeMap<String, Result<Value, CallFailure>>;
 pub struct Sandbox {
     suite: Suite,
     host: ToolHost,
-    /// The node's tools: what a plan may name. None of them is called.
+    /// The node's tools, which a plan may name. None of them is called.
     gateway: OnceLock<Arc<Gateway>>,
 }
 
@@ -51,7 +50,7 @@ impl Sandbox {
     /// A sandbox with the suite called `name`, or in the file `name`.
     ///
     /// # Errors
-    /// [`CliError`] where there is no such suite, or it is none.
+    /// [`CliError`] if the suite does not exist or is invalid.
     pub fn open(name: &str) -> Result<Self, CliError> {
         let next = "set [hive] suite in config.toml to a file of JSON lines, or to one of the \
                     starter suites: base, monitoring, research";

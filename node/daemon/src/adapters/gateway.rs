@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use super::{content::ContentNode, node_tools::failed};
 
-/// Tools of the node whose results hold nothing that others wrote.
+/// The node's tools whose results contain no third-party text.
 const OWN_RESULTS: [&str; 7] = [
     "calculator",
     "clock",
@@ -138,7 +138,7 @@ pub(super) fn info(spec: ToolSpec) -> ToolInfo {
         name: spec.name,
         description: spec.description,
         parameters: spec.parameters,
-        // What a server says of its tools is a hint, and speaks of its subject rather than of this machine.
+        // A server's annotations are only hints, and describe its own resources rather than this machine.
         read_only: spec.annotations.read_only && !matches!(spec.source, ToolSource::Server { .. }),
         examples: spec.examples,
     }

@@ -1,4 +1,4 @@
-//! What the network delivers, brought to the rooms it is for.
+//! Routes incoming network traffic to the node's components.
 
 use std::sync::Arc;
 
@@ -19,16 +19,16 @@ use tokio::{
 
 use super::{announcements::Board, blocks, network::Network, votes, work};
 
-/// Election messages that wait for the hive.
+/// Maximum number of election messages queued for the hive.
 const QUEUED_VOTES: usize = 256;
-/// Coordination messages that wait for the hive; more are dropped, and said again by who sent them.
+/// Maximum number of coordination messages queued for the hive. More are dropped; their senders resend them.
 const QUEUED_NEWS: usize = 1024;
-/// Notices that wait for the board; more are dropped, and asked for by who lacks them.
+/// Maximum number of notices queued for the board. More are dropped, and requested from peers later.
 const QUEUED_NOTICES: usize = 256;
-/// Coordination messages judged at the same time: their writes share commits.
+/// Maximum number of coordination messages validated concurrently, so that their writes share commits.
 const JUDGED_AT_ONCE: usize = 64;
 
-/// The rooms that other nodes speak to.
+/// The components that receive messages from other nodes.
 pub struct Rooms {
     pub hive: Hive,
     pub mind: Mind,
@@ -41,20 +41,19 @@ pub struct Rooms {
     pub lender: Arc<Lender>,
     pub pinning: Arc<pagi_pinning::Pinning>,
     pub copies: Arc<Copies>,
-    /// Told of peers that come.
+    /// Notified when a peer connects.
     pub came: Arc<Notify>,
 }
 
-/// Gossip that waits for the rooms. Queues of their own: a flood of coordination messages or of notices
-/// delays no vote.
+/// Queued gossip. The queues are separate, so that a flood of coordination messages or notices delays no vote.
 struct Queues {
     votes: mpsc::Sender<GossipMessage>,
     news: mpsc::Sender<GossipMessage>,
     notices: mpsc::Sender<GossipMessage>,
 }
 
-/// Carries gossip, peer events and private requests to the rooms, until the network stops; what is not of a
-/// member ends at the gate.
+/// Routes gossip, peer events and private requests to the components until the network stops. The gate drops
+/// traffic from non-members.
 pub fn deliver(inbound: Inbound, rooms: Arc<Rooms>) -> Vec<JoinHandle<()>> {
     let Inbound {
         gossip,
@@ -84,7 +83,7 @@ pub fn deliver(inbound: Inbound, rooms: Arc<Rooms>) -> Vec<JoinHandle<()>> {
 }
 
 impl Rooms {
-    /// Puts gossip into the queue of those it is for.
+    /// Puts each gossip message into the queue for its topic.
     async fn sort(self: Arc<Self>, mut gossip: mpsc::Receiver<GossipMessage>, queues: Queues) {
         let topics = &self.network.topics;
         while let Some(message) = gossip.recv().await {
@@ -129,7 +128,7 @@ impl Rooms {
         let rooms = &self;
         futures::stream::poll_fn(|cx| news.poll_recv(cx))
             .map(|message| async move { (rooms.judge(&message).await, message) })
-            // Begun and settled in the order of arrival.
+            // Validation starts, and verdicts are reported, in order of arrival.
             .buffered(JUDGED_AT_ONCE)
             .for_each(|(judgement, message)| {
                 rooms.settle(judgement, message);
@@ -138,7 +137,7 @@ impl Rooms {
             .await;
     }
 
-    /// Tells those who want to know which peers are here.
+    /// Forwards peer events to the components that need them.
     async fn watch(self: Arc<Self>, mut peers: mpsc::Receiver<PeerEvent>) {
         while let Some(event) = peers.recv().await {
             match event {
@@ -175,7 +174,7 @@ impl Rooms {
         }
     }
 
-    /// Answers private requests. What gets no answer is closed.
+    /// Answers private requests. A request that gets no answer is closed.
     async fn serve(
         self: Arc<Self>,
         mut requests: mpsc::Receiver<InboundRequest>,
@@ -190,7 +189,7 @@ impl Rooms {
                 Some(_) if !self.gate.has_peer(&peer) => {
                     tracing::debug!(peer, "a request of a node that is not let in");
                 }
-                // Votes do not wait until others have got their blocks.
+                // Votes have their own queue, so that they do not wait behind block requests.
                 Some(Request::Vote) => votes::queue(&ballots, request),
                 Some(kind) => {
                     let (rooms, places) = (self.clone(), places.clone());
@@ -242,7 +241,7 @@ impl Rooms {
         request.reply.send(answer);
     }
 
-    /// Lets the hive judge a coordination message, unless it is in the log already.
+    /// Lets the hive validate a coordination message, unless it is already in the log.
     async fn judge(&self, message: &GossipMessage) -> Judgement {
         let (publisher, data) = (&message.author_peer, &message.data);
         let Ok(claim) = self.network.log.came(data).await else {
@@ -256,7 +255,7 @@ impl Rooms {
         judgement
     }
 
-    /// Hands an offer of work to the room of work.
+    /// Passes a task offer to the work component.
     fn offered(&self, message: GossipMessage) {
         match self.work.gossiped(&message.author_peer, &message.data) {
             Ok(()) => message.verdict.accept(),
@@ -271,8 +270,8 @@ impl Rooms {
         }
     }
 
-    /// A node was heard of: what waits for it is sent again, and its standing in thousandths decides
-    /// between workers that are else alike.
+    /// Records that a node was seen: messages pending for it are resent, and its reputation (in thousandths)
+    /// breaks ties between workers.
     fn heard(&self, peer_id: &str) {
         if let Ok(did) = Did::from_peer_id(peer_id) {
             let standing = (self.board.credentials.reputation(&did) * 1000.0).round();
@@ -280,7 +279,7 @@ impl Rooms {
         }
     }
 
-    /// Tells the network what the hive made of a message.
+    /// Reports the hive's verdict on a message to the network.
     fn settle(&self, judgement: Judgement, message: GossipMessage) {
         match judgement {
             Judgement::Accept => {
@@ -293,8 +292,8 @@ impl Rooms {
             }
             Judgement::Blame(reason) => {
                 tracing::warn!(author = message.author_peer, reason, "gossip rejected");
-                // The author is reported already. To reject it would count against everybody who brings a
-                // copy, and they may not have been able to see what is wrong.
+                // The author is already reported. Rejecting the message would penalise every peer that forwards
+                // it, and they may have been unable to detect the problem.
                 message.verdict.ignore();
             }
             Judgement::Ignore(reason) => {

@@ -1,7 +1,7 @@
-//! Twins that were heard and are gone: who looks for one shall learn that it was here, and when.
+//! Remembers twins that went offline, so that a user can learn when one was last seen.
 //!
-//! The hive forgets a twin a moment after its node falls silent. This keeps what was last heard of it,
-//! over restarts, for [`KEPT_MS`].
+//! The hive forgets a twin shortly after its node goes silent. This module keeps the twin's last presence,
+//! across restarts, for [`KEPT_MS`].
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,46 +16,46 @@ use pagi_store::{Batch, EventFilter, Store, StoreError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-/// How often is looked who is there.
+/// Interval between checks of which twins are online.
 const GLANCE: Duration = Duration::from_secs(5);
-/// How often is kept when everybody was heard last, though there is no other news.
+/// Interval at which last-seen times are saved even if nothing else changed.
 const HOUR: Duration = Duration::from_secs(3600);
-/// How long a twin that is gone is remembered: thirty days, milliseconds.
+/// How long an offline twin is remembered, in milliseconds (thirty days).
 const KEPT_MS: u64 = 30 * 24 * 3_600_000;
-/// Most twins remembered.
+/// Maximum number of twins remembered.
 const MAX_KEPT: usize = 512;
 
-/// A twin of another node as it was last heard.
+/// A twin of another node as it was last seen.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Sighting {
-    /// What it said.
+    /// The presence it announced.
     pub presence: TwinPresence,
-    /// The node that said it.
+    /// The node that announced it.
     pub node: Did,
-    /// When it was last heard, milliseconds since the Unix epoch.
+    /// When it was last seen, in milliseconds since the Unix epoch.
     pub seen_ms: u64,
 }
 
-/// Everything that was heard, by twin and node. Pure.
+/// All sightings, by twin and node. Does no I/O.
 #[derive(Debug, Default)]
 struct Sightings {
     all: BTreeMap<(String, Did), Sighting>,
-    /// Who was there at the last look.
+    /// The twins that were online at the last check.
     there: BTreeSet<(String, Did)>,
-    /// Somebody came, went or says something else since this was last kept.
+    /// Whether a twin appeared, left or changed its capabilities since the last save.
     changed: bool,
-    /// By which those that are gone are forgotten.
+    /// The clock used to expire offline twins.
     clock: SureClock,
 }
 
 impl Sightings {
-    /// Takes in who is there at the moment `now`, when the wall clock says `wall_ms`.
+    /// Records the twins that are online at `now`; `wall_ms` is the wall-clock time.
     fn glance(&mut self, live: Vec<Sighting>, wall_ms: u64, now: Instant) {
         let sure_ms = self.clock.sure(wall_ms, now);
         self.look(live, sure_ms);
     }
 
-    /// Takes in who is there now.
+    /// Records the twins that are online now.
     fn look(&mut self, live: Vec<Sighting>, now_ms: u64) {
         let mut there = BTreeSet::new();
         for sighting in live {
@@ -83,27 +83,27 @@ impl Sightings {
     }
 }
 
-/// Who was heard in a swarm, and when.
+/// Which twins were seen in a swarm, and when.
 pub struct Heard {
     hive: Hive,
     store: Store,
-    /// Where it is kept.
+    /// The name of the store document that holds the sightings.
     document: String,
     sightings: watch::Sender<Sightings>,
 }
 
 impl Heard {
-    /// What was kept of `network`.
+    /// Loads the saved sightings of `network`.
     ///
     /// # Errors
-    /// [`StoreError`] where it cannot be read.
+    /// [`StoreError`] if they cannot be read.
     pub fn open(hive: Hive, store: Store, network: &str) -> Result<Self, StoreError> {
         let document = format!("sightings/{network}");
         let mut sightings = Sightings::default();
         if let Some(kept) = store.document(&document)? {
             match serde_json::from_value::<Vec<Sighting>>(kept) {
                 Ok(kept) => sightings.look(kept, now_ms()),
-                // It is a convenience: another release may keep it otherwise.
+                // Not fatal: the list is a convenience, and another release may use another format.
                 Err(error) => tracing::warn!(%error, "the twins heard before cannot be read"),
             }
         }
@@ -116,7 +116,7 @@ impl Heard {
         })
     }
 
-    /// Everybody who was heard, up to now.
+    /// All twins seen so far.
     pub fn list(&self) -> Vec<Sighting> {
         self.look();
         self.sightings.borrow().list()
@@ -133,7 +133,7 @@ impl Heard {
             .send_modify(|sightings| sightings.glance(live, now_ms(), Instant::now()));
     }
 
-    /// Looks whenever a twin turns up, and from time to time, and keeps what it sees.
+    /// Updates and saves the sightings whenever a twin comes online, and periodically.
     pub async fn watch(self: Arc<Self>) {
         let from = self.store.last_event_seq().unwrap_or_default();
         let filter = EventFilter {
@@ -151,7 +151,7 @@ impl Heard {
                 _ = hour.tick() => self.keep_all().await,
                 arrived = arrivals.next() => match arrived {
                     Ok(Some(_)) => {}
-                    // The store is closed: the node stops.
+                    // The store is closed: the node is stopping.
                     Ok(None) | Err(_) => return,
                 },
             }
@@ -176,7 +176,7 @@ impl Heard {
         }
     }
 
-    /// Keeps everybody who was heard, and when.
+    /// Saves all sightings with their current last-seen times.
     pub async fn keep_all(&self) {
         self.look();
         self.sightings
@@ -184,7 +184,7 @@ impl Heard {
         self.keep().await;
     }
 
-    /// Keeps what is news since it was last kept.
+    /// Saves the sightings if they changed since the last save.
     async fn keep(&self) {
         let mut news = None;
         self.sightings.send_if_modified(|sightings| {

@@ -1,8 +1,8 @@
-//! Joins the rooms of a node: each of them names what it needs as small traits, and here, and only
-//! here, the siblings meet.
+//! Wires the node's components together. Each declares what it needs as small traits; only this module connects
+//! one component to another.
 //!
-//! [`start`] opens the rooms one after the other; they stop in the reverse order, so that nothing is
-//! acknowledged that cannot be stored any more.
+//! [`start`] opens the components one after the other. They stop in reverse order, so that nothing is
+//! acknowledged that can no longer be stored.
 
 mod activity;
 mod agents;
@@ -44,7 +44,7 @@ pub use self::{api::PagiNode, gateway::Gateway};
 
 /// A running node.
 pub struct Running {
-    /// What it offers its user.
+    /// The node as the control API uses it.
     pub node: Arc<PagiNode>,
     pumps: Vec<JoinHandle<()>>,
     work: JoinHandle<()>,
@@ -52,18 +52,18 @@ pub struct Running {
     stop_work: CancellationToken,
 }
 
-/// A room that could not be opened.
+/// The error for a component that could not be opened.
 fn cannot(what: &str, error: &dyn std::fmt::Display, next: &str) -> CliError {
     CliError::new(format!("{what}: {error}"), next.to_owned())
 }
 
 impl Running {
-    /// Waits until the store can keep nothing any more, for want of a disk that works; gives the cause.
+    /// Waits until the store closes because its disk failed or is full; returns the cause.
     pub async fn failed(&self) -> StoreError {
         self.node.store.closed().await.unwrap_or(StoreError::Closed)
     }
 
-    /// Waits until another build of the program is to run.
+    /// Waits until the node should restart into another build of the program.
     pub async fn restart_wanted(&self) {
         self.node.board.updater.restart_wanted().await;
     }
@@ -73,7 +73,7 @@ impl Running {
         if let Some(control) = control {
             control.shutdown(std::time::Duration::from_secs(5)).await;
         }
-        // Before their tools go, or runs would fail that can be taken up at the next start.
+        // Stop schedules before their tools, or runs that could resume at the next start would fail.
         self.schedules.abort();
         self.node.pinning.stop();
         self.stop_work.cancel();
@@ -85,7 +85,7 @@ impl Running {
         self.node.heard.keep_all().await;
         self.node.hive.shutdown().await;
         reach::remember_peers(&self.node.store, &self.node.swarm).await;
-        // The step-down message is on its way; the network needs a moment of its own to send it.
+        // The step-down message is queued; the network needs a moment to send it.
         self.node.swarm.shutdown().await;
         for pump in self.pumps {
             pump.abort();

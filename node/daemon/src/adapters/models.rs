@@ -20,9 +20,9 @@ use pagi_swarm::Swarm;
 use pagi_twin::{Engine, Mind};
 use tokio::sync::watch;
 
-/// At most so many connected nodes are asked what they offer.
+/// Maximum number of connected nodes asked which models they offer.
 const PEERS_ASKED: usize = 64;
-/// For counting what was lent.
+/// Estimated bytes per token, for counting lent usage.
 const BYTES_PER_TOKEN: usize = 4;
 
 /// Joins the mind's models, lending and the network.
@@ -35,7 +35,7 @@ pub struct ModelRoom {
 }
 
 impl ModelRoom {
-    /// Gives the mind the engine of `config`, and lends as that says.
+    /// Sets the mind's engine and the lending rules from `config`.
     pub(super) fn open(
         me: &Did,
         mind: &Mind,

@@ -1,5 +1,4 @@
-//! The hive's ports over the swarm, the mind's port over the hive, and the pumps that carry what the
-//! network delivers to the hive.
+//! Implements the hive's ports over the swarm and the mind's port over the hive.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -23,12 +22,12 @@ use tokio::sync::Semaphore;
 
 use super::{blocks, votes};
 
-/// Time to fetch one block.
+/// Timeout for fetching one block.
 const FETCH_TIME: Duration = Duration::from_secs(20);
-/// How long a peer that misbehaves is kept away.
+/// How long a misbehaving peer is banned.
 const BAN: Duration = Duration::from_secs(600);
 
-/// Own messages that are durably logged and on their way to the network; with more, publishing waits.
+/// Maximum number of this node's messages that are durably logged but not yet sent. Beyond it, publishing waits.
 const UNDER_WAY: usize = 1024;
 
 /// The names of the gossip topics.
@@ -43,9 +42,9 @@ pub struct Network {
     pub swarm: Swarm,
     pub topics: Topics,
     pub log: Log,
-    /// Places for what is on its way to the network.
+    /// One permit for each message being sent.
     under_way: Arc<Semaphore>,
-    /// How often peers misbehaved. A counter behind a lock, as the hive calls it from anywhere.
+    /// How often each peer misbehaved. Behind a lock, because the hive reports from any task.
     strikes: Mutex<pagi_swarm::Strikes>,
 }
 
@@ -62,8 +61,8 @@ impl Network {
 }
 
 impl Network {
-    /// Hands a message that is in the log to the network: slow receivers hold up its author only when
-    /// many wait. What fails here is found by comparing logs.
+    /// Gossips a logged message in the background. Slow receivers block the author only when many messages are
+    /// pending. A failed send is repaired when peers compare logs.
     async fn send_soon(&self, data: Vec<u8>) -> Result<(), NetworkError> {
         let place = self.under_way.clone().acquire_owned().await;
         let place = place.map_err(failed)?;
@@ -86,7 +85,7 @@ pub fn failed(error: impl std::fmt::Display) -> NetworkError {
 impl Gossip for Network {
     async fn publish(&self, topic: Topic, data: Vec<u8>) -> Result<(), NetworkError> {
         if topic == Topic::Coordination {
-            // Once this is done the message is not lost, whatever becomes of it below.
+            // Once logged, the message cannot be lost, even if sending it fails.
             let logged = self.log.put(&data).await.map_err(failed)?;
             if logged {
                 return self.send_soon(data).await;
@@ -94,7 +93,7 @@ impl Gossip for Network {
         }
         let sent = match topic {
             Topic::Coordination => self.swarm.publish(&self.topics.coordination, data).await,
-            // A heartbeat that waits behind a thousand other messages costs the MO its office.
+            // Sent with priority: a heartbeat stuck behind a thousand other messages costs the MO its office.
             Topic::Election => self.swarm.publish_first(&self.topics.election, data).await,
         };
         sent.map(drop).map_err(failed)
@@ -227,7 +226,7 @@ impl pagi_replication::Swarm for Members {
     }
 }
 
-/// What a coordination message says of itself, if it is one that is kept.
+/// The claimed author and timestamp of a coordination message, if it is of a kind that is logged.
 pub fn glance(data: &[u8]) -> Option<(Did, u64)> {
     let (author, body) = pagi_hive::catchup::glance(data)?;
     Some((author, body.timestamp()))

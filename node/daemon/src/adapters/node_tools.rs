@@ -1,4 +1,4 @@
-//! The native tools that speak for other rooms of the node: memory, identity, swarm and hive.
+//! The native tools that expose other components of the node: memory, identity, swarm and hive.
 
 use std::sync::Arc;
 
@@ -56,13 +56,13 @@ pub(super) const SHARES: Annotations = Annotations {
     open_world: true,
 };
 
-/// What a signature over an artifact starts with, so that it is no signature of anything else.
+/// Domain separation prefix of artifact signatures, so that they are valid for nothing else.
 const ARTIFACT_DOMAIN: &[u8] = b"pagi-signed/json-artifact/1\0";
 
 /// Registers the native tools.
 ///
 /// # Errors
-/// [`ToolError`] where one cannot be registered; a fault of the program.
+/// [`ToolError`] if a tool cannot be registered, which is a bug.
 pub fn register(
     gateway: &Gateway,
     mind: &Mind,
@@ -93,7 +93,7 @@ pub fn register(
     Ok(())
 }
 
-/// What people say when they want one of these tools.
+/// Example user requests for these tools.
 const REQUESTS: &str = include_str!("requests.tsv");
 
 pub(super) fn native<F, Fut>(
@@ -123,7 +123,7 @@ pub(super) fn failed(error: impl std::fmt::Display) -> ToolError {
     ToolError::failed(error.to_string())
 }
 
-/// The twin a call is about: the caller, or the one named where the node's user calls.
+/// The twin a call acts as: the calling twin, or the named one if the node's user calls.
 pub(super) fn twin_of(caller: &Caller, named: Option<String>) -> Result<String, ToolError> {
     match (caller.twin_id.clone(), named) {
         (Some(caller), Some(named)) if caller != named => Err(ToolError::Denied {
@@ -300,7 +300,7 @@ fn list_known_twins(mind: Mind, hive: Hive) -> Native {
                     .twins()
                     .map_err(failed)?
                     .into_iter()
-                    // What is not announced is no business of those it is not announced to.
+                    // Inactive twins are not announced, so they are not revealed here either.
                     .filter(|twin| twin.is_active())
                     .map(|twin| {
                         let named = |key: &str| twin.state.get(key).filter(|one| one.is_string());
@@ -368,7 +368,7 @@ fn hive_pull(hive: Hive, git: Option<Bridge>) -> Native {
                 let mut told = json!({"text": text, "cid": snapshot.head.to_string(),
                                       "revisions": snapshot.revisions,
                                       "playbook": snapshot.state.to_toml()});
-                // A twin may work for strangers, who are not to read of the forge.
+                // A twin may work for strangers, who must not learn about the Git forge.
                 let done = match git {
                     Some(git) if caller.twin_id.is_none() => git.playbook(snapshot.head).await,
                     Some(git) => git.queue_playbook(snapshot.head),
@@ -412,7 +412,7 @@ fn hive_push(mind: Mind, hive: Hive, git: Option<Bridge>) -> Native {
                 let twin_id = twin_or_default(&mind, &caller, input.twin_id)?;
                 let identity = identity(&mind, &twin_id)?;
                 let snapshot = hive.playbook();
-                // With nothing else to push, what was learned is the lesson itself.
+                // With no playbook or delta given, the critique itself becomes the lesson.
                 let lesson = input
                     .updated_playbook
                     .is_none()
@@ -455,7 +455,7 @@ fn hive_push(mind: Mind, hive: Hive, git: Option<Bridge>) -> Native {
                 let cid = hive.publish(signed.clone()).await.map_err(failed)?;
                 let mut told = json!({"cid": cid.to_string(), "status": "pending"});
                 if let Some(git) = git {
-                    // It is published whatever becomes of its branch.
+                    // The artifact stays published even if its Git branch fails.
                     match git.artifact(cid, &signed) {
                         Ok(branch) => told["git_branch"] = json!(branch),
                         Err(error) => told["git_error"] = json!(error.to_string()),

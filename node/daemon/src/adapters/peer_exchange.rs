@@ -1,7 +1,6 @@
-//! Asking neighbours who else is there; what is asked and answered is the hive's, see
-//! `pagi_hive::peer_exchange`.
+//! Asks neighbours which other nodes are online. The hive defines the content; see `pagi_hive::peer_exchange`.
 //!
-//! Asked by [`Request::Roll`] without a body; the reply is what [`Hive::roll`] gives.
+//! The request is [`Request::Roll`] without a body; the reply is what [`Hive::roll`] returns.
 
 use std::{
     hash::{BuildHasher, RandomState},
@@ -16,15 +15,15 @@ use tokio::task::JoinHandle;
 
 /// How long a neighbour may take to answer.
 const ANSWER_TIME: Duration = Duration::from_secs(10);
-/// One neighbour is asked at once, and others after these pauses: when many nodes start together,
-/// the first knows little more itself.
+/// Delays before asking further neighbours; the first is asked at once. When many nodes start together, the
+/// first neighbour knows few nodes itself.
 const AGAIN: [Duration; 3] = [
     Duration::from_secs(4),
     Duration::from_secs(12),
     Duration::from_secs(40),
 ];
 
-/// Asks neighbours, one at a time, whenever somebody turns up that nobody had told of.
+/// Asks neighbours, one at a time, whenever a node appears that no peer had reported.
 pub fn spawn(swarm: Swarm, hive: Hive, gate: Gate) -> JoinHandle<()> {
     tokio::spawn(async move {
         let chance = RandomState::new();

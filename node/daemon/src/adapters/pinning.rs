@@ -1,4 +1,4 @@
-//! The network, the blocks, the playbook and the tools as storage that stays needs them.
+//! Gives the pinning component access to the network, the blocks, the playbook and the tools.
 
 use std::{sync::Arc, time::Duration};
 

@@ -15,7 +15,7 @@ pub(super) struct Place {
     pub(super) name: String,
     /// Its name in topics and protocols.
     pub(super) network: String,
-    /// The swarm, unless it is a name alone.
+    /// The swarm's stored details; `None` if the swarm is only a name.
     pub(super) known: Option<KnownSwarm>,
     pub(super) listen: Vec<String>,
     pub(super) bootstrap: Vec<String>,
@@ -54,7 +54,7 @@ impl Place {
             }
         }
         if known.key.is_some() {
-            // The key is for TCP; QUIC would go past it.
+            // The pre-shared key applies only to TCP; QUIC would bypass it.
             let tcp = |address: &String| !address.contains("/quic");
             listen.retain(tcp);
             bootstrap.retain(tcp);
@@ -79,8 +79,8 @@ impl Place {
     }
 }
 
-/// Where to listen, of what is configured. A listener for IPv6 on a machine without it would only hold up the
-/// start, so the default goes without.
+/// The addresses to listen on. IPv6 is dropped from the default addresses on a machine without it, where that
+/// listener would only delay startup.
 fn listened_on(configured: &[String]) -> Vec<String> {
     let mut listen = configured.to_vec();
     if listen == NodeSection::default().listen && !has_ipv6() {

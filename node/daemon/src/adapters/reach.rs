@@ -1,5 +1,4 @@
-//! How the node stands in the network: what its options are made of, whom it remembers over restarts,
-//! whom its user keeps away, and what it tells about all that.
+//! The node's network setup: options, peers remembered across restarts, the user's bans, and status reports.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -24,11 +23,11 @@ use zeroize::Zeroizing;
 
 /// The setting that holds the user's bans.
 const BANS: &str = "bans";
-/// The reason of those bans.
+/// The reason recorded for the user's bans.
 const BY_USER: &str = "by this node's user";
-/// How long the addresses of a peer that came are collected before they are stored.
+/// How long a newly connected peer's addresses are collected before they are stored.
 const SETTLE: Duration = Duration::from_millis(700);
-/// How often the remembered peers are stored anyway.
+/// Interval at which the remembered peers are stored even if no peer connected.
 const PERIOD: Duration = Duration::from_secs(60);
 
 /// The options of the network.
@@ -52,7 +51,7 @@ pub fn options(
     let behind_router = match network.relay {
         Switch::On => true,
         Switch::Off => false,
-        // A node that listens on this machine alone is not behind a router.
+        // A node that listens only on loopback is not behind a router.
         Switch::Auto => config
             .node
             .listen
@@ -75,7 +74,7 @@ pub fn options(
     }
 }
 
-/// What a node that relays for others grants.
+/// The relay limits, if this node relays for others.
 fn relay_limits(relays_for_others: bool) -> Option<RelayLimits> {
     relays_for_others.then(RelayLimits::default)
 }
@@ -101,7 +100,7 @@ pub fn limits(network: &NetworkSection) -> SwarmLimits {
     }
 }
 
-/// Bans by the user: until when, in milliseconds since the Unix epoch; for good without.
+/// The user's bans: each peer's expiry in milliseconds since the Unix epoch, or `None` if permanent.
 type Bans = BTreeMap<String, Option<u64>>;
 
 fn bans(store: &Store) -> Result<Bans, StoreError> {
@@ -121,7 +120,7 @@ pub async fn enforce_bans(store: &Store, swarm: &Swarm) -> Result<(), ApiError> 
     Ok(())
 }
 
-/// A peer id, from one or from a node's DID.
+/// Parses a peer id or a node's DID into a peer id.
 fn peer_id(text: &str) -> Result<String, ApiError> {
     let did = if text.starts_with("did:") {
         text.parse::<Did>().map_err(|error| error.to_string())
@@ -132,7 +131,7 @@ fn peer_id(text: &str) -> Result<String, ApiError> {
         .map_err(|error| ApiError::invalid(format!("`{text}` is no peer id and no DID: {error}")))
 }
 
-/// Keeps a peer away, over restarts too.
+/// Bans a peer. The ban survives restarts.
 pub async fn ban(store: &Store, swarm: &Swarm, request: NewBan) -> Result<String, ApiError> {
     let peer = peer_id(&request.peer)?;
     if peer == swarm.peer_id() {
@@ -157,7 +156,7 @@ pub async fn ban(store: &Store, swarm: &Swarm, request: NewBan) -> Result<String
     Ok(peer)
 }
 
-/// Lets a peer come back.
+/// Lifts a peer's ban.
 pub async fn unban(store: &Store, swarm: &Swarm, peer: &str) -> Result<String, ApiError> {
     let peer = peer_id(peer)?;
     let mut all = bans(store)?;
@@ -183,7 +182,7 @@ pub async fn unban(store: &Store, swarm: &Swarm, peer: &str) -> Result<String, A
     Ok(peer)
 }
 
-/// How the node is reached, whom it keeps away, and its limits.
+/// The node's reachability, bans and limits.
 pub async fn view(
     store: &Store,
     swarm: &Swarm,
@@ -246,7 +245,7 @@ fn limits_value(limits: &SwarmLimits, relays_for_others: bool) -> Result<Value, 
     Ok(all)
 }
 
-/// Statistics of the log that are present numbers.
+/// The log's statistics that are gauges rather than counters.
 const PRESENT_LOG: [&str; 3] = ["sync_log_messages", "sync_log_bytes", "sync_waiting"];
 
 /// The counters of the network and of the log that other nodes catch up from, in one object.
@@ -285,7 +284,7 @@ pub async fn metrics(
     }
     let limits = limits_value(swarm.limits(), relays_for_others)?;
     for (name, value) in limits.as_object().into_iter().flatten() {
-        // What is not limited, and pairs whose numbers have names of their own, are left out.
+        // Skips unset limits, and rate pairs, whose numbers are exported under their own names.
         if let Some(value) = value.as_f64() {
             put(
                 &format!("pagi_swarm_limit_{name}"),
@@ -317,7 +316,7 @@ pub async fn metrics(
     Ok(text)
 }
 
-/// Stores the remembered peers soon after one came, and from time to time.
+/// Stores the remembered peers shortly after a peer connects, and periodically.
 pub fn keep_peers(store: Store, swarm: Swarm, came: std::sync::Arc<Notify>) -> JoinHandle<()> {
     tokio::spawn(async move {
         loop {
@@ -330,8 +329,8 @@ pub fn keep_peers(store: Store, swarm: Swarm, came: std::sync::Arc<Notify>) -> J
     })
 }
 
-/// Stores the addresses of peers worth dialling after a restart. Those of an earlier life stay as
-/// long as there are none.
+/// Stores the addresses of peers worth dialling after a restart. If there are none, the addresses from an
+/// earlier run are kept.
 pub async fn remember_peers(store: &Store, swarm: &Swarm) {
     let Ok(peers) = swarm.remembered_peers().await else {
         return;

@@ -1,4 +1,4 @@
-//! What the mind and the room of trust ask of each other.
+//! Adapters between the mind and the trust component.
 
 use std::sync::Weak;
 
@@ -20,7 +20,7 @@ impl pagi_twin::ports::Reputation for Reputation {
     }
 }
 
-/// The keys of twins, for those who issue credentials.
+/// The twins' keys, for issuing credentials.
 pub struct TwinKeys {
     pub mind: Mind,
     pub store: Store,

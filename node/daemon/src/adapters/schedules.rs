@@ -1,4 +1,4 @@
-//! The mind, the mail and the web as schedules need them, and the tool that makes a schedule.
+//! Gives schedules access to the mind, mail and the web, and defines the tool that creates a schedule.
 
 use std::{
     path::{Path, PathBuf},
@@ -66,7 +66,7 @@ fn schedule_goal(scheduler: Arc<Scheduler>) -> Native {
                     twin_id: caller.twin_id.unwrap_or_default(),
                     ..read(parameters)?
                 };
-                // A goal that is stopped must not leave the schedule half added.
+                // Spawned, so that stopping the goal cannot leave the schedule half added.
                 let made = tokio::spawn(async move { scheduler.add(spec).await })
                     .await
                     .map_err(failed)?
@@ -158,7 +158,7 @@ impl Host for Rooms {
                 "the web hook answered {}",
                 answer.status()
             ))),
-            // The address of a web hook is often its password.
+            // A web hook's URL is often a secret, so it is left out.
             Err(error) => Err(ApiError::Upstream(format!(
                 "the web hook was not reached: {}",
                 error.without_url()

@@ -1,4 +1,4 @@
-//! How a node starts: one room after the other, each with what it needs of those before it.
+//! Node startup: opens the components in dependency order.
 
 mod rooms;
 
@@ -20,12 +20,12 @@ use super::{
     network, node_tools, peer_exchange, reach, schedules, work,
 };
 
-/// What to do where a part of the data directory cannot be read.
+/// Advice for the user if part of the data directory cannot be read.
 const RESTORE: &str = "restore the data directory from a backup";
-/// What to do where the store cannot be read.
+/// Advice for the user if the store cannot be read.
 const RESTORE_STORE: &str = "restore it from a backup";
 
-/// What begins to run once all rooms are open.
+/// The parts that start running once all components are open.
 struct Waiting {
     delivered: Inbound,
     log: Sleeping,
@@ -42,7 +42,7 @@ impl Running {
     /// Starts a node in `data_dir`. The control API is started by the caller, over [`Running::node`].
     ///
     /// # Errors
-    /// [`CliError`] with the room that failed and a next step.
+    /// [`CliError`] with the component that failed and a next step.
     pub async fn start(data_dir: &Path, config: &Config) -> Result<Self, CliError> {
         let (node, waiting) = open(data_dir, config).await?;
         warn_of_settings(config, &node.gateway);
@@ -100,7 +100,7 @@ impl Running {
 
 async fn open(data_dir: &Path, config: &Config) -> Result<(Arc<PagiNode>, Waiting), CliError> {
     let started = Instant::now();
-    // Before any room makes an HTTP client.
+    // Must run before any component creates an HTTP client.
     pagi_egress::choose_cryptography();
     let (base, keys) = Base::open(data_dir, config).await?;
     let (me, store) = (base.identity.did(), base.store.clone());
@@ -182,7 +182,7 @@ async fn open(data_dir: &Path, config: &Config) -> Result<(Arc<PagiNode>, Waitin
 }
 
 impl PagiNode {
-    /// Starts what sends and keeps mail.
+    /// Starts the background tasks that send and hold mail.
     fn mail_tasks(&self) -> Result<[JoinHandle<()>; 3], CliError> {
         let resumed = self.mind.resume_research();
         resumed.map_err(|error| cannot("the inboxes", &error, "report this as a bug"))?;
@@ -195,7 +195,7 @@ impl PagiNode {
         ])
     }
 
-    /// Starts what keeps the node's knowledge fresh.
+    /// Starts the background tasks that keep the node's state up to date.
     fn upkeep(&self, plugins_seen: Option<Sight>) -> [JoinHandle<()>; 9] {
         let gateway = self.gateway.clone();
         [

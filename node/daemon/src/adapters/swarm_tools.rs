@@ -13,9 +13,9 @@ use super::{
     work::Market,
 };
 
-/// The planner has no use for these.
+/// The names of these tools, which the planner does not use.
 pub(super) const NAMES: [&str; 3] = ["ask_swarm", "ipfs_add", "ipfs_cat"];
-/// One call returns so much of a text, bytes.
+/// Maximum number of bytes of text that one `ipfs_cat` call returns.
 const PAGE_BYTES: usize = 12 * 1024;
 const MAX_FILE_BYTES: u64 = 16 * 1024 * 1024;
 
@@ -111,7 +111,7 @@ fn ipfs_cat(files: ContentNode) -> Native {
                 let (mut body, mut bytes) = (file.body, Vec::new());
                 while let Some(chunk) = body.try_next().await.map_err(failed)? {
                     bytes.extend(chunk);
-                    // A few blocks that repeat can stand for a file of any size.
+                    // Check while reading: a few repeated blocks can expand to a file of any size.
                     if bytes.len() as u64 > MAX_FILE_BYTES {
                         return Err(failed("it is too large; `pagi ipfs get` saves it"));
                     }

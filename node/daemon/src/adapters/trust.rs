@@ -1,4 +1,4 @@
-//! The native tools of twins that deal with one another: private messages and credentials.
+//! The native tools for interaction between twins: private messages and credentials.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -16,7 +16,7 @@ use super::{
     node_tools::{Native, READS, SHARES, WRITES, failed, identity, native, read, twin_or_default},
 };
 
-/// Days a credential holds unless said otherwise.
+/// Default validity of a credential, in days.
 const DEFAULT_DAYS: u64 = 90;
 
 /// The tools.
@@ -123,7 +123,7 @@ fn get_inbox(mind: Mind) -> Native {
             async move {
                 let input: In = read(parameters)?;
                 let twin = mind.twin_with(&input.did).map_err(failed)?;
-                // A twin is not even told whose other inboxes are here.
+                // A twin must not even learn which other inboxes exist on this node.
                 if let Some(own) = &caller.twin_id
                     && twin.as_ref().is_none_or(|twin| twin.twin_id != *own)
                 {
@@ -210,7 +210,7 @@ fn verify_credential(mind: Mind, board: Arc<Board>) -> Native {
             async move {
                 let input: In = read(parameters)?;
                 if is_foreign(&input.credential) {
-                    // A twin may act for a stranger, so only the user has a did:web fetched.
+                    // A twin may act for a stranger, so a did:web is fetched only for the user.
                     let fetch = |did| async move { mind.fetch_party(&did).await };
                     let fetch = caller.twin_id.is_none().then_some(fetch);
                     let foreign = &board.credentials.foreign;
@@ -220,7 +220,7 @@ fn verify_credential(mind: Mind, board: Arc<Board>) -> Native {
                 Ok(match board.check(&input.credential).await {
                     Ok(verified) => json!({"valid": true, "issuer": verified.issuer,
                         "subject": verified.subject, "type": verified.claims.type_name()}),
-                    // It is told apart from what is known to be bad: another time it may hold.
+                    // Reported separately from an invalid credential: a later check may succeed.
                     Err(doubt @ Doubt::Unchecked(_)) => json!({"valid": false,
                         "revocation": "unknown", "reason": doubt.to_string()}),
                     Err(doubt) => json!({"valid": false, "reason": doubt.to_string()}),

@@ -1,4 +1,4 @@
-//! The rooms' errors and records as the control API shows them.
+//! Converts the components' errors and records for the control API.
 
 use pagi_api::{ApiError, EventFilter, LoggedEvent};
 use pagi_messages::EventType;
@@ -11,10 +11,10 @@ pub(super) fn logged(event: pagi_store::LoggedEvent) -> LoggedEvent {
     }
 }
 
-/// The longest task that may be published, bytes of JSON.
+/// Maximum size of a published task or shared event payload, in bytes of JSON.
 const MAX_SHARED_TASK: usize = 64 * 1024;
 
-/// What of a published event goes to the swarm: the task of a `task_broadcast`.
+/// The part of a published event that goes to the swarm: the task of a `task_broadcast`.
 pub(super) fn shared_task(kind: EventType, payload: &Value) -> Result<Option<Value>, ApiError> {
     if kind != EventType::TaskBroadcast {
         return Ok(None);

@@ -1,7 +1,7 @@
-//! Election messages for one member alone, which are votes: nobody else has to hear them, and in a large
-//! swarm most of the traffic of an election would be votes that everybody passes on.
+//! Votes, sent directly to one member. No other node needs them, and in a large swarm gossiped votes would be
+//! most of an election's traffic.
 //!
-//! Asked by [`Request::Vote`].
+//! The request is [`Request::Vote`].
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,11 +15,11 @@ use tokio::sync::mpsc;
 
 use super::network::{Network, failed};
 
-/// Time for a vote to arrive: a candidate that still lacks it then calls again.
+/// Timeout for delivering a vote. A candidate that still lacks the vote then asks again.
 const ARRIVAL_TIME: Duration = Duration::from_secs(2);
 
-/// Sends a message to a member. Where one that is connected does not answer in time, gossip would not
-/// reach it sooner either.
+/// Sends a message to a member. A timeout counts as success if the member is connected, because gossip would
+/// not reach it sooner.
 pub async fn send(swarm: &Swarm, member: &Did, data: &[u8]) -> Result<(), NetworkError> {
     let peer = member.peer_id().map_err(failed)?;
     let request = Request::Vote.encode(data);
@@ -48,7 +48,7 @@ pub async fn count(network: Arc<Network>, hive: Hive, mut queue: mpsc::Receiver<
     while let Some(request) = queue.recv().await {
         let peer = request.peer_id;
         let judgement = hive.gossip(Topic::Election, &peer, &request.data).await;
-        // Who is to blame for what a sound message says is reported by the hive.
+        // The hive itself reports the author of a well-formed message with bad content.
         if let Judgement::Reject(reason) = judgement {
             network.misbehaved(&peer, &reason);
         }

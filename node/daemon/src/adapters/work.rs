@@ -1,8 +1,8 @@
-//! The work room joined to the network, the mind and the hive; and what the control API and the tools
-//! ask of it.
+//! Connects the work component to the network, the mind and the hive, and exposes it to the control API and the
+//! tools.
 //!
-//! Broadcasts go by gossip on a topic of their own. What is for one node alone is a private request,
-//! [`Request::Task`], straight to that node over the encrypted link; the reply is empty.
+//! Broadcasts are gossiped on their own topic. A message for a single node is a private request,
+//! [`Request::Task`], sent directly over the encrypted link; the reply is empty.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -34,19 +34,19 @@ use uuid::Uuid;
 
 /// How long a private message may take to arrive.
 const SEND_TIME: Duration = Duration::from_secs(10);
-/// The load of one goal of the node's user, in percent.
+/// The load that one running goal of the node's user adds, in percent.
 const GOAL_LOAD: usize = 25;
-/// The load of as many tasks as may run, in percent: not so busy that the node refuses more, for the
-/// number alone decides that.
+/// The load when the maximum number of tasks is running, in percent. Low enough that the node does not refuse
+/// tasks as busy: the task count alone decides that.
 const TASKS_LOAD: usize = 90;
-/// Seconds until a task's result is no longer wanted, unless its user says otherwise.
+/// Default deadline of a task, in seconds.
 const DEADLINE_S: u64 = 600;
-/// The longest.
+/// Maximum deadline of a task, in seconds.
 const LONGEST_S: u64 = 24 * 3600;
-/// Steps of a goal that wait to be reported.
+/// Maximum number of a goal's steps queued for progress reports.
 const STEPS: usize = 64;
 
-/// The way to other nodes.
+/// Sends task messages to other nodes.
 pub struct TaskWire {
     /// The network.
     pub swarm: Swarm,
@@ -73,11 +73,11 @@ fn failed(error: impl std::fmt::Display) -> WireError {
     WireError(error.to_string())
 }
 
-/// Takes in a task message that a node brought.
+/// Handles a task message sent directly by a node.
 pub async fn answer(work: &Work, request: InboundRequest) {
     match work.brought(&request.peer_id, &request.data).await {
         Ok(()) => request.reply.send(Vec::new()),
-        // It is closed without an answer.
+        // The request is closed without a reply.
         Err(rejection) if rejection.is_fault() => {
             tracing::warn!(peer = request.peer_id, %rejection, "a task message was refused");
         }
@@ -87,7 +87,7 @@ pub async fn answer(work: &Work, request: InboundRequest) {
     }
 }
 
-/// The mind as a place where work of other nodes is done.
+/// Runs other nodes' tasks on the mind.
 pub struct TaskBench {
     /// The mind.
     pub mind: Mind,
@@ -150,7 +150,7 @@ impl TaskBench {
                 },
             }
         };
-        // A model that fails says why itself.
+        // Only for the planner: a model explains its own failure.
         if done.status == GoalStatus::Failed && done.engine == "planner" {
             let tools = self.mind.tools_of(&twin.twin_id).await;
             if let Some(tool) = closed(&job.goal, &tools, &self.section.tools) {
@@ -166,8 +166,8 @@ impl TaskBench {
     }
 }
 
-/// The tool that fits `goal` best, where it is not among those `open` to other nodes. All know its name:
-/// presence tells it.
+/// The tool that fits `goal` best, if it is not `open` to other nodes. Its name is no secret: presence
+/// announces it.
 fn closed(goal: &str, tools: &[ToolInfo], open: &BTreeSet<String>) -> Option<String> {
     let knowledge = Knowledge {
         tools,
@@ -183,8 +183,8 @@ fn closed(goal: &str, tools: &[ToolInfo], open: &BTreeSet<String>) -> Option<Str
     (!open.contains(&best.tool)).then_some(best.tool)
 }
 
-/// How far a goal is after a step, roughly, and what the step was. What tools returned is for the
-/// result alone.
+/// A goal's approximate progress after a step, in percent, and a description of the step. Tool output is left
+/// out: it belongs only in the result.
 fn how_far(step: &Step) -> (u8, String) {
     let (percent, what) = match step.kind {
         StepKind::Ethics => (10, "judged"),
@@ -241,12 +241,12 @@ impl Market {
         Self { work, hive, mind }
     }
 
-    /// What this node can do for others has changed.
+    /// Signals that what this node can do for others has changed.
     pub fn refresh(&self) {
         self.work.refresh();
     }
 
-    /// Gives a task to the swarm. Everyone hears its keywords, the worker alone its goal.
+    /// Gives a task to the swarm. All nodes receive its keywords; only the worker receives its goal.
     pub async fn ask(&self, request: AskSwarm) -> Result<SwarmTask, ApiError> {
         let asked = self.give(Uuid::now_v7().to_string(), request).await?;
         let goal = if asked.summary.is_empty() {
@@ -260,8 +260,8 @@ impl Market {
         Ok(asked)
     }
 
-    /// Broadcasts a task whose goal everyone may see, as an event for every node, and gives it to the
-    /// swarm to be done. Gives the task's id as it was named, and the id it has in the swarm.
+    /// Broadcasts a task with a public goal as an event to every node, and gives it to the swarm to run.
+    /// Returns the id as the caller gave it, and the task's id in the swarm.
     pub async fn broadcast(
         &self,
         mut task: Value,
@@ -298,7 +298,7 @@ impl Market {
         Ok((shown, asked.id))
     }
 
-    /// The event for every node. The task itself is offered until it is taken, so this may fail.
+    /// Broadcasts the task's event. A failure is harmless: the task itself is offered until it is taken.
     async fn announce(&self, task: Value) {
         if let Err(error) = self.hive.broadcast_task(task).await {
             tracing::warn!(%error, "a task's event was not broadcast");
@@ -365,7 +365,7 @@ impl Market {
     }
 }
 
-/// Refuses a text with a secret in it, for other nodes would see it.
+/// Refuses a text that contains a secret, because other nodes would see it.
 pub(super) fn keeps_secrets(mind: &Mind, text: &str) -> Result<(), ApiError> {
     match mind.secret_in(text)? {
         None => Ok(()),
@@ -397,7 +397,7 @@ fn work_error(error: WorkError) -> ApiError {
     }
 }
 
-/// A goal as a summary, cut where it is too long.
+/// A goal truncated to the length of a summary.
 fn cut(goal: &str) -> String {
     let mut end = goal.len().min(MAX_SUMMARY_BYTES);
     while !goal.is_char_boundary(end) {

@@ -1,13 +1,13 @@
-//! Weights in four bits: blocks of 32 with a scale each, as ONNX Runtime's `MatMulNBits` takes them.
+//! 4-bit quantisation: blocks of 32 weights with one scale each, the format of ONNX Runtime's `MatMulNBits`.
 
 use std::array::from_fn;
 
-/// Weights that share a scale.
+/// Number of weights that share one scale.
 pub(crate) const BLOCK: usize = 32;
-/// Scales tried for a block, on each side of the plain one.
+/// Number of candidate scales tried per block on each side of the default scale.
 const TRIED: i32 = 9;
 
-/// A matrix in four bits: for each row its blocks, two weights a byte, the earlier in the lower half.
+/// A 4-bit matrix, stored row by row in blocks. Each byte holds two weights, the first in the low nibble.
 pub(crate) struct Blocks {
     pub(crate) rows: usize,
     pub(crate) columns: usize,
@@ -18,7 +18,7 @@ pub(crate) struct Blocks {
 }
 
 impl Blocks {
-    /// Rounds `data`, rows of `columns` weights. `None` where no whole number of blocks makes a row.
+    /// Quantises `data`, which has rows of `columns` weights. `None` if a row is not a whole number of blocks.
     pub(crate) fn new(data: &[f32], columns: usize) -> Option<Self> {
         if columns == 0 || !columns.is_multiple_of(BLOCK) || !data.len().is_multiple_of(columns) {
             return None;
@@ -40,7 +40,7 @@ impl Blocks {
         })
     }
 
-    /// What is left of `data` once the rounded weights are taken away from it.
+    /// The quantisation error: `data` minus the quantised weights.
     pub(crate) fn rest(&self, data: &[f32]) -> Vec<f32> {
         let rounded = self.packed.iter().enumerate().flat_map(|(at, byte)| {
             let scale = self.scales.get(2 * at / BLOCK).copied().unwrap_or_default();
@@ -53,7 +53,7 @@ impl Blocks {
     }
 }
 
-/// The scale and the steps (0 to 15, 8 is zero) that come nearest to a block. Large weights count more.
+/// The scale and quantised values (0 to 15, 8 is zero) that best approximate a block. Large weights count more.
 fn rounded(block: &[f32; BLOCK]) -> (f32, [u8; BLOCK]) {
     let largest =
         block.iter().copied().fold(
@@ -66,7 +66,7 @@ fn rounded(block: &[f32; BLOCK]) -> (f32, [u8; BLOCK]) {
     let (mut best, mut scale, mut chosen) = (0.0, 0.0, 0.0);
     for tried in -TRIED..=TRIED {
         let per_step = (-8.0 + 0.1 * tried as f32) / largest;
-        // Four sums side by side, which the processor adds at once.
+        // Four independent sums, so that the processor can use SIMD.
         let (mut with, mut of) = ([0.0_f32; 4], [0.0_f32; 4]);
         for four in block.as_chunks::<4>().0 {
             let whole: [f32; 4] = from_fn(|at| step(four[at] * per_step));
@@ -74,7 +74,7 @@ fn rounded(block: &[f32; BLOCK]) -> (f32, [u8; BLOCK]) {
             of = from_fn(|at| of[at] + four[at] * four[at] * whole[at] * whole[at]);
         }
         let (with, of): (f32, f32) = (with.iter().sum(), of.iter().sum());
-        // The scale with the least error is `with / of`; it takes `with² / of` away from the error.
+        // The scale with the least error is `with / of`; it reduces the error by `with² / of`.
         if of > 0.0 && with * with > best * of {
             (best, scale, chosen) = (with * with / of, with / of, per_step);
         }
@@ -84,7 +84,7 @@ fn rounded(block: &[f32; BLOCK]) -> (f32, [u8; BLOCK]) {
 
 /// The nearest whole number from -8 to 7.
 fn step(value: f32) -> f32 {
-    /// A float of this size has no fraction. Adding it rounds many times faster than `round` on plain x86-64.
+    /// A float this large has no fractional bits. Adding it rounds much faster than `round` on baseline x86-64.
     const NO_FRACTION: f32 = 12_582_912.0;
     (value.clamp(-8.0, 7.0) + NO_FRACTION) - NO_FRACTION
 }

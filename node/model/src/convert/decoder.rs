@@ -1,6 +1,6 @@
 //! Language models of the Llama family: SmolLM, Llama, Qwen 2.
 //!
-//! The matrix that chooses the next token keeps eight bits, as two matrices of four: it decides the most.
+//! The output matrix affects quality the most, so it keeps eight bits, stored as the sum of two 4-bit matrices.
 
 use rten_onnx::onnx::DataType;
 use serde::Deserialize;
@@ -11,7 +11,7 @@ use super::{
 };
 use crate::error::ModelFault;
 
-/// What `config.json` says of a model.
+/// The model's settings from `config.json`.
 #[derive(Deserialize)]
 pub(super) struct Config {
     hidden_size: usize,
@@ -33,21 +33,21 @@ fn usual_theta() -> f64 {
 
 /// Names of inputs and outputs that the engine looks for.
 pub(crate) mod names {
-    /// Tokens to read, `[1, tokens]`.
+    /// Input tokens, `[1, tokens]`.
     pub(crate) const TOKENS: &str = "input_ids";
-    /// For which of them the next token is wanted, `[wanted]`.
+    /// The input positions for which next-token scores are wanted, `[wanted]`.
     pub(crate) const WANTED: &str = "wanted";
-    /// Tokens read by then, less one, `[1]`.
+    /// Total sequence length including the input tokens, minus one, `[1]`.
     pub(crate) const LAST: &str = "seqlens_k";
-    /// Tokens read by then.
+    /// Total sequence length including the input tokens.
     pub(crate) const TOTAL: &str = "total_sequence_length";
     /// Scores of the next token, `[1, wanted, vocabulary]`.
     pub(crate) const SCORES: &str = "logits";
-    /// Keys and values of what was read, `[1, heads, tokens, size]`.
+    /// The key-value cache of earlier tokens, `[1, heads, tokens, size]`.
     pub(crate) fn past(layer: usize, what: &str) -> String {
         format!("past_key_values.{layer}.{what}")
     }
-    /// The same with the tokens just read.
+    /// The key-value cache with the input tokens added.
     pub(crate) fn present(layer: usize, what: &str) -> String {
         format!("present.{layer}.{what}")
     }
@@ -87,7 +87,7 @@ struct Decoder {
     heads: usize,
     /// Heads for keys and values; several attention heads may share one.
     pairs: usize,
-    /// Numbers in a head.
+    /// Dimension of one head.
     size: usize,
     parts: Builder,
 }
@@ -117,7 +117,7 @@ impl Decoder {
                 .map(|(position, at)| of(turn(position, at)) as f32)
                 .collect()
         };
-        // Not the system's functions: the file must have the same bytes on every machine.
+        // Use `libm`, not the system's functions: the file must have the same bytes on every machine.
         let (cos, sin) = (table(libm::cos), table(libm::sin));
         self.parts.graph.floats("cos", &[longest, half], &cos);
         self.parts.graph.floats("sin", &[longest, half], &sin);
@@ -202,7 +202,7 @@ impl Decoder {
         )
     }
 
-    /// Scores the next token after each of the wanted ones.
+    /// Scores the next token at each wanted position.
     fn scores(&mut self, hidden: &str) -> Result<(), ModelFault> {
         let axis = [("axis", Attribute::Int(1))];
         let inputs = [hidden, names::WANTED];

@@ -1,4 +1,4 @@
-//! MPNet, an encoder that reads texts for their meaning (Song et al. 2020, arXiv:2004.09297).
+//! MPNet, an encoder for text embeddings (Song et al. 2020, arXiv:2004.09297).
 
 use rten_onnx::onnx::DataType;
 use serde::Deserialize;
@@ -10,12 +10,12 @@ use super::{
 };
 use crate::{error::ModelFault, meaning::MOST_TOKENS};
 
-/// The position of the first token: those before it stand for padding.
+/// The position index of the first token. Lower indices are reserved for padding.
 const FIRST_POSITION: usize = 2;
-/// The least distance between two tokens for each class of distances. Each direction has these 16.
+/// The smallest token distance in each relative-position bucket. Each direction has these 16 buckets.
 const DISTANCES: [usize; 16] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 12, 16, 23, 32, 46, 64, 91];
 
-/// What `config.json` says of a model.
+/// The model's settings from `config.json`.
 #[derive(Deserialize)]
 pub(super) struct Config {
     hidden_size: usize,
@@ -97,7 +97,7 @@ impl Encoder<'_> {
         self.normal("embeddings.LayerNorm", [&words, &positions])
     }
 
-    /// What each head adds to its attention for the distance between two tokens, `[heads, tokens, tokens]`.
+    /// Adds each head's attention bias for the distance between two tokens, `[heads, tokens, tokens]`.
     fn distance_bias(&mut self) -> Result<(), ModelFault> {
         let heads = self.config.num_attention_heads;
         let table = self
@@ -127,7 +127,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    /// `table` along `axis`, as far as the texts are long.
+    /// Slices `table` along `axis` to the length of the input.
     fn cut(&mut self, name: &str, table: &str, axis: &str) -> String {
         self.node(name, "Slice", &[table, "axis0", "length", axis], &[])
     }

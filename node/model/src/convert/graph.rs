@@ -1,4 +1,4 @@
-//! Puts an ONNX graph together, a node at a time.
+//! Builds an ONNX graph, one node at a time.
 
 use std::{cell::RefCell, fs::File, path::Path};
 
@@ -27,7 +27,7 @@ pub(crate) enum Attribute {
 }
 
 impl Graph {
-    /// Adds an input or output; `None` stands for a length that varies.
+    /// Adds an input; `None` stands for a length that varies.
     pub(crate) fn input(&mut self, name: &str, kind: DataType, shape: &[Option<usize>]) {
         self.graph.input.push(described(name, kind, shape));
     }
@@ -38,7 +38,7 @@ impl Graph {
             .push(described(name, DataType::FLOAT, shape));
     }
 
-    /// Adds weights that are given as bytes, little end first.
+    /// Adds weights from little-endian bytes.
     pub(crate) fn raw(&mut self, name: &str, kind: DataType, shape: &[usize], bytes: Vec<u8>) {
         self.graph.initializer.push(TensorProto {
             dims: shape.iter().map(|size| *size as i64).collect(),
@@ -59,7 +59,7 @@ impl Graph {
         self.raw(name, DataType::INT64, &[data.len()], bytes);
     }
 
-    /// Adds a node and gives the name of its first output. Inputs that are left out are empty.
+    /// Adds a node and returns the name of its first output. Pass an empty name for an omitted input.
     pub(crate) fn node(
         &mut self,
         name: &str,
@@ -71,7 +71,7 @@ impl Graph {
         let outputs = [name].into_iter().chain(more_outputs.iter().copied());
         self.graph.node.push(NodeProto {
             domain: (!domain.is_empty()).then(|| domain.to_owned()),
-            // The engine looks for values by name, so a node may not have the name of one.
+            // The engine looks up values by name, so a node must not share its name with a value.
             name: Some(format!("node.{name}")),
             input: inputs.iter().map(|&input| input.to_owned()).collect(),
             output: outputs.map(str::to_owned).collect(),
@@ -81,7 +81,7 @@ impl Graph {
         name.to_owned()
     }
 
-    /// Multiplies with a matrix in blocks of four bits.
+    /// Multiplies `input` by a 4-bit block-quantised matrix.
     pub(crate) fn times(&mut self, name: &str, input: &str, matrix: Blocks) -> String {
         let (rows, columns) = (matrix.rows, matrix.columns);
         let (quants, scales) = (format!("{name}.quants"), format!("{name}.scales"));

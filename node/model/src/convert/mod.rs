@@ -1,7 +1,7 @@
-//! Makes a model for this engine from the files that model hubs have: `config.json` and `model.safetensors`.
+//! Converts a model from the model hub's format (`config.json` and `model.safetensors`) to this engine's.
 //!
-//! The result is an ONNX graph with matrices in four bits. It has the same bytes on every machine, so that nodes
-//! can take it from each other and check it against the catalogue.
+//! The result is an ONNX graph with 4-bit matrices. It has the same bytes on every machine, so that nodes can
+//! download it from each other and verify it against the catalogue.
 
 mod blocks;
 mod decoder;
@@ -25,10 +25,10 @@ use self::{
 };
 use crate::error::ModelFault;
 
-/// Reads the model in `folder` and writes it for this engine to `to`. `progress` gets the part done, 0 to 1.
+/// Converts the model in `folder` and writes the result to `to`. `progress` receives the fraction done, 0 to 1.
 ///
 /// # Errors
-/// [`ModelFault::Damaged`] where the model is of a kind that is not known, or its files are incomplete.
+/// [`ModelFault::Damaged`] if the model type is unsupported, or its files are incomplete.
 pub(crate) fn convert(
     folder: &Path,
     to: &Path,
@@ -72,7 +72,7 @@ struct Builder {
 }
 
 impl Builder {
-    /// The vectors of the tokens, kept in eight bits with a scale for each token.
+    /// Adds the token embeddings, quantised to eight bits with one scale per token.
     fn embedding(&mut self, name: &str) -> Result<String, ModelFault> {
         let table = self.weights.read(name)?;
         let (tokens, width) = self.matrix(name, &table)?;
@@ -99,14 +99,14 @@ impl Builder {
         Ok(graph.node("embedded", ("", "Mul"), &[&floats, &scales], &[], &[]))
     }
 
-    /// Adds the weights of this name as they are, and gives the name.
+    /// Adds the named weights without quantising them, and returns the name.
     fn whole(&mut self, name: &str) -> Result<String, ModelFault> {
         let weights = self.weights.read(name)?;
         self.graph.floats(name, &weights.shape, &weights.data);
         Ok(name.to_owned())
     }
 
-    /// Multiplies with several matrices that take the same input, as one.
+    /// Multiplies `input` by several matrices at once, by concatenating them.
     fn joined(
         &mut self,
         name: &str,

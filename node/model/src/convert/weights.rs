@@ -14,14 +14,14 @@ use serde::Deserialize;
 
 use crate::error::ModelFault;
 
-/// The longest header that is read, bytes.
+/// Maximum header size, in bytes.
 const MAX_HEADER: u64 = 64 * 1024 * 1024;
 
 /// The weights in a file.
 pub(crate) struct Weights {
     file: File,
     path: PathBuf,
-    /// Where the tensors begin.
+    /// The file offset of the tensor data.
     start: u64,
     entries: BTreeMap<String, Entry>,
 }
@@ -53,7 +53,7 @@ impl Weights {
     /// Opens a file and reads its header.
     ///
     /// # Errors
-    /// [`ModelFault::Damaged`] where it is no safetensors file.
+    /// [`ModelFault::Damaged`] if it is not a safetensors file.
     pub(crate) fn open(path: &Path) -> Result<Self, ModelFault> {
         let damaged = |reason: &str| ModelFault::damaged(path, reason);
         let mut file = File::open(path).map_err(|error| ModelFault::file(path, &error))?;
@@ -91,7 +91,7 @@ impl Weights {
     /// Reads a tensor as 32 bit floats.
     ///
     /// # Errors
-    /// [`ModelFault::Damaged`] where it is missing, cut off or of a type that is not known.
+    /// [`ModelFault::Damaged`] if the tensor is missing, truncated or of an unsupported type.
     pub(crate) fn read(&mut self, name: &str) -> Result<Tensor, ModelFault> {
         let path = self.path.clone();
         let damaged = |reason: String| ModelFault::damaged(&path, &reason);

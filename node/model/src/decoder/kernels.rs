@@ -1,15 +1,15 @@
-//! The two loops that take a decoder's time, for x86 processors with AVX2.
+//! The decoder's two hot loops, for x86 processors with AVX2.
 
 use crate::convert::{BLOCK, Blocks};
 
-/// A row of a matrix must be a multiple of this.
+/// The length of a matrix row must be a multiple of this number of weights.
 pub(super) const WEIGHTS_PER_VECTOR: usize = 2 * BLOCK;
 
 /// Proof that the processor has AVX2 and FMA.
 #[cfg(target_arch = "x86_64")]
 pub(super) struct Kernels(());
 
-/// Other processors are served well by the engine.
+/// Never constructed: on other processors the engine is fast enough.
 #[cfg(not(target_arch = "x86_64"))]
 pub(super) enum Kernels {}
 
@@ -38,13 +38,13 @@ impl Kernels {
         (is_x86_feature_detected!("avx2") && is_x86_feature_detected!("fma")).then_some(Self(()))
     }
 
-    /// The product of `matrix` and `vector`, which is rounded to eight bits a block for it.
+    /// The product of `matrix` and `vector`. The vector is first quantised to eight bits, block by block.
     pub(super) fn times(&self, matrix: &Blocks, vector: &[f32]) -> Vec<f32> {
         // SAFETY: `detect` found the instructions.
         unsafe { avx2::times(matrix, vector) }
     }
 
-    /// What one head's `query` takes from `keys` and `values`, which hold a row of its length for each token.
+    /// Attention for one head's `query`. `keys` and `values` hold one row of the query's length per token.
     pub(super) fn attend(&self, query: &[f32], keys: &[f32], values: &[f32]) -> Vec<f32> {
         // SAFETY: `detect` found the instructions.
         unsafe { avx2::attend(query, keys, values) }
@@ -60,17 +60,17 @@ mod avx2 {
 
     use super::{BLOCK, Blocks, WEIGHTS_PER_VECTOR};
 
-    /// Rows that one thread takes at a time.
+    /// Number of matrix rows in one parallel task.
     const ROWS_PER_TASK: usize = 128;
-    /// Memory is asked for so far ahead, since the processor does not look beyond a page by itself.
+    /// Prefetch distance in bytes. The processor does not prefetch across page boundaries by itself.
     const PREFETCH_BYTES: usize = 2048;
     const LANES: usize = 8;
 
-    /// Two blocks of a vector in eight bits, laid out as two blocks of weights are once they are unpacked.
+    /// Two blocks of an 8-bit vector, in the same layout as two unpacked blocks of weights.
     struct Rounded {
         even: __m256i,
         odd: __m256i,
-        /// What the weights' zero, which is stored as 8, adds to the products.
+        /// The amount that the weights' zero point (stored as 8) adds to the products.
         offset: __m256i,
         scales: __m256,
     }

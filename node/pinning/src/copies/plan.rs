@@ -1,4 +1,4 @@
-//! What a node does of its own accord: let copies go, invite, and ask.
+//! What a node does on its own initiative: drop copies, invite other nodes, and poll them.
 
 use std::{
     collections::BTreeMap,
@@ -14,15 +14,15 @@ use super::{
 };
 use crate::report::{Entry, MAX_ENTRIES, Policy, Report, Stage};
 
-/// A holder is asked so many times within a policy's patience.
+/// How many times a holder is polled within a policy's patience.
 const ROUNDS: u64 = 4;
-/// News is passed to one node at most this often, milliseconds.
+/// The minimum interval between updates sent to one node, in milliseconds.
 const GAP_MS: u64 = 1000;
-/// After so long a silent node is no longer asked; it asks by itself when it is back. Milliseconds.
+/// Milliseconds of silence after which a node is no longer polled. It makes contact itself when it is back.
 const FORGET_MS: u64 = 2 * 86_400_000;
-/// Requests on their way at a time.
+/// Maximum number of requests in flight.
 const IN_FLIGHT: usize = 32;
-/// Nodes that are asked at a time whether they offer room.
+/// How many nodes are asked at a time whether they offer storage.
 const LOOK_AHEAD: usize = 8;
 
 /// Lower is better. The owner comes first, since it never lets its copy go.
@@ -104,7 +104,7 @@ impl Copies {
     /// Whether this node's copy is no longer needed.
     fn may_go(&self, record: &Record, now_ms: u64) -> bool {
         let copies = usize::from(record.body().copies);
-        // Only fresh word counts: a copy too many costs less than one too few.
+        // Only recent confirmations count: one copy too many costs less than one too few.
         let confirmed = |node: &Did| {
             self.peers.get(node).is_some_and(|peer| {
                 let fresh = |at: u64| now_ms <= at + record.patience_ms() / ROUNDS + GAP_MS;
@@ -122,7 +122,7 @@ impl Copies {
         sure.retain(confirmed);
         match (record.stage(), record.leaves_ms) {
             (Stage::Leaving, Some(at)) => {
-                // This may be the last copy, so the word must have come after the offer ended.
+                // This may be the last copy, so the confirmation must have come after the offer ended.
                 let answers = sure.iter().filter_map(|it| self.peers.get(it)?.answered_ms);
                 now_ms >= at || answers.max().is_some_and(|last| last + HANDOVER_MS > at)
             }
@@ -134,7 +134,7 @@ impl Copies {
         }
     }
 
-    /// Other nodes that said they are at a stage, and have not been silent for too long since.
+    /// Other nodes that reported `stage` and have not timed out since.
     pub(super) fn others_at(&self, record: &Record, stage: Stage, now_ms: u64) -> Vec<Did> {
         let at = record.holders.iter().filter(|(node, holder)| {
             holder.stage == Some(stage) && !self.is_lost(record, node, now_ms)
@@ -160,7 +160,7 @@ impl Copies {
         }
     }
 
-    /// Raises `changes` if an entry would differ from the last one.
+    /// Increments `changes` for each record whose report entry has changed.
     pub(super) fn note_changes(&mut self, now_ms: u64) {
         let fingerprint = |record: &Record| {
             let mut hasher = DefaultHasher::new();
@@ -189,7 +189,7 @@ impl Copies {
         peer.asking.is_none() && peer.asked_ms.is_none_or(|at| now_ms >= at + pause)
     }
 
-    /// Nodes to invite (`true`), or to ask whether they offer room, where copies are missing.
+    /// If copies are missing: the nodes to invite (`true`), or to ask whether they offer storage (`false`).
     fn candidates<'a>(&self, it: &Record, nodes: &'a [Did], now_ms: u64) -> Vec<(&'a Did, bool)> {
         let counted = it.holders.iter().filter(|(node, holder)| {
             matches!(holder.stage, None | Some(Stage::Holds | Stage::Fetching))
@@ -223,7 +223,8 @@ impl Copies {
                 peer.is_some_and(ready),
                 peer.is_some_and(|it| it.asking.is_some()),
             );
-            // A node whose answer is awaited keeps its place, so that all holders choose alike.
+            // A node with a request in flight still counts as a candidate, so that all holders
+            // choose the same nodes.
             if !busy && (!ready || missing > 0) {
                 chosen.push((node, ready));
             }
@@ -233,7 +234,7 @@ impl Copies {
         chosen
     }
 
-    /// Entries go with it only where either side has news.
+    /// Builds the request to `node`. It includes entries only if either side has changes.
     fn request(&mut self, node: &Did, invited: &[String], now_ms: u64) -> Report {
         let peer = self.peers.get(node);
         let synced = peer.is_some_and(|it| it.synced == Some((self.changes, it.changes)));
@@ -262,7 +263,8 @@ fn silence(peer: Option<&Peer>, now_ms: u64) -> u64 {
     since.map_or(0, |since| now_ms.saturating_sub(since))
 }
 
-/// The pause before a node without room is asked again: in a large swarm, one node a second.
+/// Milliseconds before a node without free storage is asked again. In a large swarm this averages
+/// one node a second.
 fn again_ms(record: &Record, nodes: &[Did]) -> u64 {
     record.patience_ms().max(nodes.len() as u64 * 1000)
 }

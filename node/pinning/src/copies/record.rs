@@ -8,15 +8,15 @@ use serde_json::{Value, json};
 
 use crate::report::{Policy, Stage};
 
-/// Most other nodes that are watched for one policy.
+/// Maximum number of other nodes tracked per policy.
 pub(super) const MAX_HOLDERS: usize = 32;
 
-/// Another node that has, or is said to have, a part in a policy.
+/// Another node that takes part in a policy, by its own report or by another node's.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Holder {
-    /// What it said itself of this version.
+    /// The stage that the node itself reported for this version.
     pub(super) stage: Option<Stage>,
-    /// Whether it sees enough copies without this node's.
+    /// Whether the node sees enough copies without counting ours.
     pub(super) spares_me: bool,
 }
 
@@ -32,19 +32,20 @@ impl Holder {
 #[derive(Debug)]
 pub(super) struct Record {
     pub(super) policy: Verified<Policy>,
-    /// Whether this node keeps a copy or gets one. If not, the record refuses older versions.
+    /// Whether this node keeps or is fetching a copy. If not, the record serves to reject older versions.
     pub(super) wanted: bool,
     /// The root on disk, which may be that of an older version, and its bytes.
     pub(super) copy: Option<(String, u64)>,
-    /// When the copy goes even if nobody took it over.
+    /// When the copy is dropped even if no other node has taken it over.
     pub(super) leaves_ms: Option<u64>,
     /// Before this time nothing is fetched and no invitation is accepted.
     pub(super) rests_ms: u64,
-    /// If not `wanted`: the nodes that have yet to be told so.
+    /// The other nodes tracked for this policy. If not `wanted`: those still to be told that there
+    /// is no copy here.
     pub(super) holders: BTreeMap<Did, Holder>,
     /// Nodes that declined, and when.
     pub(super) refused: BTreeMap<Did, u64>,
-    /// A hash of what others were last told.
+    /// A hash of the last reported state, to detect changes.
     pub(super) fingerprint: u64,
 }
 
@@ -128,14 +129,14 @@ impl Record {
         }
     }
 
-    /// Bytes on disk, and those still to come.
+    /// Bytes on disk plus bytes still to be fetched.
     pub(super) fn charge(&self) -> u64 {
         let coming = self.stage() == Stage::Fetching;
         let here = self.copy.as_ref().map_or(0, |(_, bytes)| *bytes);
         here + if coming { self.body().bytes } else { 0 }
     }
 
-    /// Takes a newer version. What others said of the older one no longer counts.
+    /// Switches to a newer version. Reports about the older one are discarded.
     pub(super) fn renew(&mut self, policy: Verified<Policy>, now_ms: u64) {
         self.policy = policy;
         self.rests_ms = now_ms;
@@ -153,7 +154,7 @@ impl Record {
         self.rests_ms = rests_ms;
     }
 
-    /// Watches a node from now on; whether that is new.
+    /// Starts tracking a node; returns whether it was added.
     pub(super) fn introduce(&mut self, node: &Did) -> bool {
         let room = self.holders.len() < MAX_HOLDERS || node == self.owner();
         let new = room && !self.holders.contains_key(node);
@@ -163,8 +164,8 @@ impl Record {
         new
     }
 
-    /// Notes what a node said; whether the set of watched nodes changed. The owner stays among them, since
-    /// a withdrawal comes from there.
+    /// Records a node's report; returns whether the set of tracked nodes changed. The owner stays in the set,
+    /// because withdrawals come from the owner.
     pub(super) fn set_holder(&mut self, node: &Did, holder: Holder) -> bool {
         let absent = holder.stage == Some(Stage::Absent) && node != self.owner();
         if absent || !self.wanted {

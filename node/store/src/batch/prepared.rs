@@ -1,4 +1,4 @@
-//! Changes as bytes, made before the one writer gets them.
+//! Write operations, encoded before they reach the writer thread.
 
 use pagi_messages::{ArtifactReason, ArtifactStatus, Event};
 use pagi_task::Change;
@@ -39,7 +39,7 @@ pub(super) enum Op {
     Receive {
         message: InboxMessage,
         stranger: bool,
-        /// Until when its id is remembered, and now; Unix seconds.
+        /// When the message id expires from the replay cache, and the current time; Unix seconds.
         replay_window: Option<(u64, u64)>,
     },
     ReadMessages {
@@ -105,7 +105,7 @@ pub(crate) enum PreparedOp {
         key: String,
         bytes: Vec<u8>,
     },
-    /// Takes a record out, if it is there.
+    /// Removes a record if it exists.
     Remove {
         table: ByName,
         key: String,
@@ -125,7 +125,7 @@ pub(crate) enum PreparedOp {
         message: Box<InboxMessage>,
         stranger: bool,
         bytes: Vec<u8>,
-        /// Until when its id is remembered, and now; Unix seconds.
+        /// When the message id expires from the replay cache, and the current time; Unix seconds.
         replay_window: Option<(u64, u64)>,
     },
     ReadMessages {
@@ -349,7 +349,7 @@ fn prepare_artifact(artifact: ArtifactRecord) -> Result<PreparedOp, StoreError> 
     })
 }
 
-/// A memory entry without what its key says.
+/// A memory entry without the fields in its key.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct StoredMemory {
     pub(crate) id: String,
@@ -360,14 +360,14 @@ pub(crate) struct StoredMemory {
     pub(crate) kind: MemoryKind,
 }
 
-/// What became of an artifact, and why.
+/// An artifact's status and the reason for it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ArtifactState {
     pub(crate) status: ArtifactStatus,
     pub(crate) reason: Option<ArtifactReason>,
 }
 
-/// An artifact without its bytes, and without what its key says.
+/// An artifact without its bytes and without the fields in its key.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct StoredArtifact {
     pub(crate) author: String,

@@ -13,7 +13,7 @@ use super::{
     vault::{Locked, Passphrase, VaultError},
 };
 
-/// What a backup is sealed as.
+/// The name that a backup's ciphertext is bound to.
 const NAME: &str = "pagi-key-backup/1";
 /// Largest backup that is read, bytes.
 const MAX_BYTES: usize = 16 * 1024 * 1024;
@@ -25,7 +25,7 @@ pub struct Backup {
     node: Secret,
     /// The twins.
     pub twins: Vec<BackupTwin>,
-    /// What the keys must not be without, by name: documents of the store.
+    /// Store documents that must be restored along with the keys, by name.
     #[serde(default)]
     pub documents: BTreeMap<String, Value>,
 }
@@ -49,7 +49,7 @@ impl Backup {
     /// The DID of the node whose backup it is.
     ///
     /// # Errors
-    /// [`KeyError::Backup`] where its key is none.
+    /// [`KeyError::Backup`] if the node's key is malformed.
     pub fn node_did(&self) -> Result<Did, KeyError> {
         let seed = self.node.seed().map_err(KeyError::Backup)?;
         Ok(SigningIdentity::from_seed(&seed).did().clone())
@@ -70,7 +70,7 @@ pub struct BackupTwin {
     pub created_at: String,
     #[serde(default)]
     key: Secret,
-    /// The keys before that one, the last one first.
+    /// The twin's earlier keys, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     earlier: Vec<Secret>,
 }
@@ -148,12 +148,12 @@ impl KeyStore {
         serde_json::to_string(&locked).map_err(wrote)
     }
 
-    /// Puts the keys of a backup in their places. The node must be the one whose backup it is, or none
-    /// yet; a twin's key that is replaced is kept as an earlier one.
+    /// Installs the keys of a backup. The node must be the one that was backed up, or have no key yet. A twin's
+    /// key that is replaced is kept as an earlier key.
     ///
     /// # Errors
-    /// [`KeyError::Backup`] where a key in it is none; [`KeyError::Occupied`] where another key is in
-    /// the place of one of them, unless `force` says to replace it. Nothing is replaced then.
+    /// [`KeyError::Backup`] if a key in the backup is malformed; [`KeyError::Occupied`] if a different key already
+    /// exists and `force` is not set. Nothing is replaced in either case.
     pub fn import(&self, backup: &Backup, force: bool) -> Result<(), KeyError> {
         let node = backup.node.seed().map_err(KeyError::Backup)?;
         let mut twins = Vec::new();

@@ -1,4 +1,4 @@
-//! What is done to all keys at once, and the change of one twin's key.
+//! Operations on all keys at once, and the rotation of one twin's key.
 
 use std::fs;
 
@@ -8,14 +8,14 @@ use zeroize::Zeroizing;
 use super::{KeyError, KeyStore, NODE, VAULT_FILE, put, read, sync_folder, twin_key};
 use crate::identity::vault::{Passphrase, Vault};
 
-/// A twin's next key, while it is not in force yet.
+/// Name suffix of a twin's next key, which is not in force yet.
 const NEXT: &str = "~next";
-/// A twin's key before the one in force; those before that one have a number as well.
+/// Name suffix of a twin's previous key. Older keys also get a number.
 const PREVIOUS: &str = "~previous";
-/// Earlier keys that are kept of a twin.
+/// Maximum number of earlier keys kept per twin.
 const MAX_EARLIER: usize = 32;
 
-/// The name of the key that a twin had `at` keys before its last one.
+/// The name of a twin's earlier key; `at` is 0 for the most recent one.
 fn earlier_key(name: &str, at: usize) -> String {
     match at {
         0 => format!("{name}{PREVIOUS}"),
@@ -45,7 +45,7 @@ impl KeyStore {
         Ok(names)
     }
 
-    /// Seals what is not sealed.
+    /// Seals every key that is not sealed yet.
     pub(super) fn seal_all(&self) -> Result<(), KeyError> {
         for name in self.names()? {
             if read(&self.path(&name))?.len() == 32 {
@@ -55,10 +55,10 @@ impl KeyStore {
         Ok(())
     }
 
-    /// Puts the keys under a passphrase; where they are under one already, it is changed.
+    /// Encrypts the keys under a passphrase, or changes the passphrase if they are already encrypted.
     ///
     /// # Errors
-    /// [`KeyError`]. What was done till then is completed when the keys are opened next.
+    /// [`KeyError`]. Partial work is completed the next time the keys are opened.
     pub fn encrypt(&mut self, passphrase: &Passphrase) -> Result<(), KeyError> {
         let path = self.dir.join(VAULT_FILE);
         let failed = |source| KeyError::Vault {
@@ -74,10 +74,10 @@ impl KeyStore {
         self.seal_all()
     }
 
-    /// Writes the keys as they are, in files that only their owner may read.
+    /// Writes the keys unencrypted, in files that only their owner may read.
     ///
     /// # Errors
-    /// [`KeyError`]. What was done till then is undone when the keys are opened next.
+    /// [`KeyError`]. Partial work is undone the next time the keys are opened.
     pub fn decrypt(&mut self) -> Result<(), KeyError> {
         let names = self.names()?;
         let mut seeds = Vec::new();
@@ -100,11 +100,11 @@ impl KeyStore {
         }
     }
 
-    /// The identity of a twin with the DID that its record names. The record decides: where a change of the
-    /// key was interrupted, this is the next key already.
+    /// The identity of a twin for the DID in its record. The record is authoritative: after an interrupted key
+    /// rotation, this may already be the next key.
     ///
     /// # Errors
-    /// [`KeyError::Lost`] where neither is that of `did`; other [`KeyError`]s.
+    /// [`KeyError::Lost`] if neither the current nor the next key matches `did`; other [`KeyError`]s.
     pub fn twin(&self, twin_id: &str, did: &str) -> Result<SigningIdentity, KeyError> {
         let name = twin_key(twin_id)?;
         for name in [&name, &format!("{name}{NEXT}")] {
@@ -136,8 +136,8 @@ impl KeyStore {
         Ok(SigningIdentity::from_seed(&*self.load_or_create(&name)?))
     }
 
-    /// Puts a twin's next key in force; the one before is kept, to read what is still on its way and to
-    /// take back what it issued. Nothing happens where there is no next key.
+    /// Puts a twin's next key in force. The previous key is kept, to decrypt messages still in transit and to
+    /// revoke what it issued. Does nothing if there is no next key.
     ///
     /// # Errors
     /// [`KeyError`].
@@ -147,8 +147,8 @@ impl KeyStore {
         if !self.path(&next).exists() {
             return Ok(());
         }
-        // The keys are sealed by name, so they are written anew and not renamed. The next one goes
-        // last: until then all of this can be done again.
+        // Sealed keys are bound to their names, so they are rewritten, not renamed. The next key is deleted last:
+        // until then, all of this can be retried.
         self.succeed(&name, &*self.load(&next)?, Vec::new())?;
         let path = self.path(&next);
         fs::remove_file(&path).map_err(|source| KeyError::Io {
@@ -158,14 +158,14 @@ impl KeyStore {
         sync_folder(&path)
     }
 
-    /// Takes a next key away that never came into force.
+    /// Deletes a next key that never came into force.
     pub(crate) fn drop_next(&self, twin_id: &str) {
         if let Ok(name) = twin_key(twin_id) {
             let _ = fs::remove_file(self.path(&format!("{name}{NEXT}")));
         }
     }
 
-    /// A twin's keys before the one in force, the last one first.
+    /// A twin's earlier keys, newest first.
     ///
     /// # Errors
     /// [`KeyError`].
@@ -176,7 +176,7 @@ impl KeyStore {
             .collect())
     }
 
-    /// The seeds of the keys before the one called `name`, the last one first.
+    /// The seeds of the keys that preceded the key called `name`, newest first.
     pub(super) fn earlier_seeds(&self, name: &str) -> Result<Vec<Zeroizing<[u8; 32]>>, KeyError> {
         (0..MAX_EARLIER)
             .map(|at| earlier_key(name, at))
@@ -185,9 +185,8 @@ impl KeyStore {
             .collect()
     }
 
-    /// Puts a key in force for a twin. The one in its place is kept as its last one, and those in
-    /// `older` behind all that are known; of too many the oldest go. It can be done again where it was
-    /// interrupted.
+    /// Puts a key in force for a twin. The replaced key becomes the newest earlier key, and `older` is appended
+    /// after the known ones. Beyond the limit, the oldest are dropped. Safe to retry after an interruption.
     pub(super) fn succeed(
         &self,
         name: &str,
@@ -205,7 +204,7 @@ impl KeyStore {
             }
         }
         earlier.truncate(MAX_EARLIER);
-        // From the oldest on, so that none is missing at any time.
+        // Write the oldest first, so that no key is missing at any point.
         for (at, one) in earlier.iter().enumerate().rev() {
             self.replace(&earlier_key(name, at), one)?;
         }

@@ -1,8 +1,8 @@
 //! Keys under a passphrase.
 //!
-//! A vault holds one random key, sealed with a key that Argon2id (RFC 9106) makes of the passphrase.
-//! Every private key of the node is sealed with the vault's key by XChaCha20-Poly1305, bound to its
-//! name, so that two files cannot change places. A change of the passphrase writes the vault alone.
+//! A vault holds one random key, sealed with a key that Argon2id (RFC 9106) derives from the passphrase. Every
+//! private key of the node is sealed with the vault's key by XChaCha20-Poly1305 and bound to its name, so that
+//! files cannot be swapped. Changing the passphrase rewrites only the vault.
 
 use argon2::{Algorithm, Argon2, Params, Version};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -21,7 +21,7 @@ const COST: Cost = Cost {
     passes: 3,
     lanes: 1,
 };
-/// The costliest vault that is opened, so that a made-up file cannot take the machine down.
+/// The highest Argon2id cost accepted, so that a crafted file cannot take the machine down.
 const MOST: Cost = Cost {
     memory_kib: 1024 * 1024,
     passes: 16,
@@ -36,10 +36,10 @@ const SEALED: &str = "pagi-sealed-key/1";
 /// Why a vault or a sealed key does not open, or is not made.
 #[derive(Debug, thiserror::Error)]
 pub enum VaultError {
-    /// The passphrase is not the one, or the file was changed.
+    /// The passphrase is wrong, or the file was modified.
     #[error("the passphrase is wrong, or the file was changed")]
     Wrong,
-    /// It is no such file.
+    /// The file does not have the expected format.
     #[error("it is not a file of this kind: {0}")]
     Malformed(&'static str),
     /// The passphrase is too short.
@@ -68,7 +68,7 @@ impl Passphrase {
         *self.0 == *other.0
     }
 
-    /// Whether it may protect something new.
+    /// Checks that the passphrase is long enough to encrypt something new.
     ///
     /// # Errors
     /// [`VaultError::TooShort`].
@@ -94,7 +94,7 @@ struct Cost {
     lanes: u32,
 }
 
-/// What a passphrase protects, as it is in a file.
+/// A passphrase-protected secret in its file format.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Locked {
@@ -193,7 +193,7 @@ impl Locked {
         })
     }
 
-    /// What is locked.
+    /// Decrypts the secret.
     pub(super) fn unlock(
         &self,
         passphrase: &Passphrase,
@@ -217,7 +217,7 @@ pub(super) struct Vault {
     key: Zeroizing<[u8; 32]>,
 }
 
-/// What a vault's own key is sealed as.
+/// The name that the ciphertext of the vault's own key is bound to.
 const OWN_NAME: &str = "vault";
 
 impl Vault {
@@ -226,7 +226,7 @@ impl Vault {
         Ok(Self { key: random()? })
     }
 
-    /// The vault under a passphrase, as a file has it.
+    /// The vault's file content, encrypted under `passphrase`.
     pub(super) fn locked(&self, passphrase: &Passphrase) -> Result<Vec<u8>, VaultError> {
         let locked = Locked::lock(passphrase, OWN_NAME, self.key.as_ref())?;
         serde_json::to_vec(&locked).map_err(|_| VaultError::Malformed("it cannot be written"))
@@ -246,13 +246,13 @@ impl Vault {
         })
     }
 
-    /// A key's file.
+    /// Seals a key and returns its file content.
     pub(super) fn seal(&self, name: &str, seed: &[u8; 32]) -> Result<Vec<u8>, VaultError> {
         let sealed = Sealed::seal(&self.key, name, seed)?;
         serde_json::to_vec(&sealed).map_err(|_| VaultError::Malformed("it cannot be written"))
     }
 
-    /// The key in a file.
+    /// Decrypts a key from its file content.
     pub(super) fn open(&self, name: &str, file: &[u8]) -> Result<Zeroizing<[u8; 32]>, VaultError> {
         let sealed: Sealed = serde_json::from_slice(file)
             .map_err(|_| VaultError::Malformed("it is not a sealed key"))?;

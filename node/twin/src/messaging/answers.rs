@@ -1,9 +1,8 @@
-//! What a twin answers of itself: pings, questions for its protocols, and research questions of those
-//! it allows them.
+//! A twin's automatic replies: to pings, to protocol queries, and to research questions from allowed senders.
 //!
-//! A research question is a goal of the twin's own, with less in its reach: tools that only read and
-//! are not about its private matter, no memories, and its own ethics gate. The question waits in the
-//! inbox, unread, until it is answered, so that a restart loses none.
+//! A research question runs as a goal of the twin, with restrictions: only read-only tools that expose no private
+//! data, no memories, and the twin's own ethics gate. The question stays unread in the inbox until it is answered,
+//! so that it survives a restart.
 
 use std::time::Duration;
 
@@ -23,33 +22,33 @@ use uuid::Uuid;
 use super::{ANSWER_LIFE_S, ANSWERED_UP_TO, Address, LIFE_S, MOST_MESSAGES};
 use crate::{error::TwinError, guest::Guest, mind::Mind};
 
-/// Tools that only read, but read what is the twin's own.
+/// Read-only tools that expose the twin's private data.
 const PRIVATE_TOOLS: [&str; 2] = ["recall", "didcomm_get_inbox"];
 /// Longest answer to a research question, bytes.
 const MAX_FINDING: usize = 32 * 1024;
 /// How long one research question may take.
 const RESEARCH_TIME: Duration = Duration::from_secs(300);
 
-/// A message that may want an answer.
+/// A received message that may need a reply.
 pub(super) struct Asked<'a> {
     pub(super) twin: &'a TwinRecord,
     pub(super) identity: &'a SigningIdentity,
     pub(super) message: &'a Message,
-    /// Where an answer goes; without it none is given.
+    /// The reply address. Without one, no reply is sent.
     pub(super) sender: Option<Address>,
     /// Whether the sender's research questions are answered.
     pub(super) allowed: bool,
     pub(super) now_ms: u64,
 }
 
-/// What is answered.
+/// How a received message is handled.
 #[derive(Default)]
 pub(super) struct Answer {
-    /// Goes out with the same write that takes the message in.
+    /// The reply, queued in the same transaction that stores the received message.
     pub(super) outgoing: Option<OutboxMessage>,
-    /// Nobody needs to look at the message any more.
+    /// The message needs no further attention.
     pub(super) settled: bool,
-    /// It is to be researched.
+    /// The message is a research question to work on.
     pub(super) research: bool,
 }
 
@@ -84,7 +83,7 @@ impl Mind {
             };
             answer.settled = true;
         } else if stopped.is_some() {
-            // The outbox keeps what a stopped twin has to say, and this would be of no use later.
+            // The outbox holds a stopped twin's messages, and this reply would be useless by the time it is sent.
             return Ok(answer);
         }
         if self.store().outbox_len()? >= ANSWERED_UP_TO && self.under_way()?.0 >= ANSWERED_UP_TO {
@@ -110,8 +109,8 @@ impl Mind {
                 });
                 (step.message(headers(LIFE_S)), LIFE_S)
             }
-            // A message of a protocol nobody here speaks is left to the user; that it is, is said
-            // where the sender is one the twin deals with.
+            // A message of an unsupported protocol is left to the user. An allowed sender gets a problem report
+            // that says so.
             Content::Other if asked.allowed => {
                 let report = ProblemReport {
                     code: "w.m.msg.unsupported".to_owned(),
@@ -130,7 +129,7 @@ impl Mind {
         Ok(answer)
     }
 
-    /// A message that goes out as soon as the outbox is looked at.
+    /// Builds an outbox message that is due immediately.
     pub(super) fn outgoing(
         &self,
         twin_id: &str,

@@ -1,5 +1,5 @@
-//! Whom a twin listens to: the blocked, those whose research questions it answers, and those it has
-//! written to itself. All others are strangers, and may send less.
+//! A twin's contact lists: blocked DIDs, DIDs whose research questions it answers, and DIDs it has written to. All
+//! other senders are strangers and have lower rate limits.
 
 use pagi_api::{
     messages::{ChangeContacts, Contacts},
@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::{error::TwinError, mind::Mind};
 
-/// Most DIDs in each list; of those written to, the oldest goes first.
+/// Maximum number of DIDs in each list. The list of DIDs written to evicts its oldest entry when full.
 const MAX_LISTED: usize = 1_000;
 
 fn document(twin_id: &str) -> String {
@@ -20,7 +20,7 @@ fn document(twin_id: &str) -> String {
 }
 
 impl Mind {
-    /// Whom a twin listens to.
+    /// A twin's contact lists.
     ///
     /// # Errors
     /// [`TwinError::UnknownTwin`].
@@ -37,10 +37,10 @@ impl Mind {
         })
     }
 
-    /// Changes whom a twin listens to.
+    /// Changes a twin's contact lists.
     ///
     /// # Errors
-    /// [`TwinError::UnknownTwin`]; [`TwinError::Invalid`] for what is no DID and for a full list.
+    /// [`TwinError::UnknownTwin`]; [`TwinError::Invalid`] for an invalid DID or a full list.
     pub async fn change_contacts(
         &self,
         twin_id: &str,
@@ -49,7 +49,7 @@ impl Mind {
         self.require(twin_id)?;
         let _changing = self.inner.patching.lock().await;
         let mut contacts = self.contacts_of(twin_id)?;
-        // Whoever is named by a key that was given up is meant by the one in force.
+        // A DID whose key was rotated resolves to the current DID.
         let named = |dids: &[String]| -> Result<Vec<(String, String)>, TwinError> {
             let pair = |text: &String| -> Result<(String, String), TwinError> {
                 let did: AnyDid = text
@@ -59,7 +59,7 @@ impl Mind {
             };
             dids.iter().map(pair).collect()
         };
-        // A question is served as that of a guest, and guests are known by their key.
+        // A research question runs as a guest's goal, and guests are identified by their key.
         for did in &change.allow {
             did.parse::<Did>()
                 .map_err(|error| TwinError::Invalid(error.to_string()))?;
@@ -103,7 +103,7 @@ impl Mind {
         Ok(contacts)
     }
 
-    /// Whether `contacts` block `did`, by its own name or by that of a key that took its place.
+    /// Whether `contacts` block `did`, either directly or through the DID that it was rotated to.
     pub(super) fn blocks(&self, contacts: &Contacts, did: &AnyDid) -> Result<bool, TwinError> {
         let lists = |did: &AnyDid| contacts.blocked.iter().any(|one| one == did.as_str());
         Ok(lists(did) || lists(&self.current_of(did)?))
@@ -126,9 +126,9 @@ impl Mind {
             .collect())
     }
 
-    /// Has the contacts of all twins follow a key that took the place of another: trust goes to the new key
-    /// alone, as the old one may be in other hands. So does a block, for [`Mind::blocks`] looks for the
-    /// heirs of a key. The caller holds the lock on changes.
+    /// Updates the contacts of all twins after a key rotation. Trust moves to the new key only, as the old one may
+    /// be compromised. Blocks move too, because [`Mind::blocks`] follows rotations. The caller must hold the
+    /// `patching` lock.
     pub(super) fn contacts_follow(
         &self,
         mut batch: Batch,
@@ -160,7 +160,7 @@ impl Mind {
         Batch::new().document(document(twin_id), json!(contacts))
     }
 
-    /// Remembers that a twin writes to `did`, so that what comes back is no stranger's.
+    /// Records that a twin writes to `did`, so that replies are not treated as coming from a stranger.
     pub(super) async fn writes_to(&self, twin_id: &str, did: &AnyDid) -> Result<(), TwinError> {
         let known = |contacts: &Contacts| contacts.known.iter().any(|one| one == did.as_str());
         if known(&self.contacts_of(twin_id)?) {

@@ -1,6 +1,6 @@
-//! Letters: messages that a mailbox held while the twin was away. Who sent one does not wait for the
-//! answer, and is written the receipt that it would have been given; and what came too late is not gone
-//! without a word.
+//! Letters: messages that a mailbox held while the twin was offline. The sender is no longer waiting for a
+//! response, so its receipt is sent as a separate message. Letters that arrive expired are logged, not silently
+//! dropped.
 
 use std::collections::BTreeMap;
 
@@ -21,20 +21,20 @@ use crate::{
     mind::{Mind, event_now},
 };
 
-/// What a receipt is sent as. Its body has the `id` of the message and the signed `receipt`.
+/// The message type of a receipt. Its body has the `id` of the message and the signed `receipt`.
 pub(super) const RECEIPT: &str = "urn:pagi:receipt/1.0/receipt";
-/// Receipts under way beyond which no more are written, nor where so much of anything is: the rest of the
-/// outbox is the user's. Strangers have a fifth of that.
+/// No receipt is queued once the outbox holds this many messages of any kind: the remaining space is for the user.
+/// Receipts to strangers stop once a fifth of this number of receipts is queued.
 const MAX_RECEIPTS: usize = 500;
-/// How long a stranger's receipt is tried, seconds.
+/// How long delivery of a receipt to a stranger is retried, in seconds.
 const STRANGERS_RECEIPT_S: u64 = 3_600;
-/// Longest reason of another node that is passed on, characters.
+/// Maximum length of a reason from another node that is shown, in characters.
 const MAX_REASON: usize = 200;
-/// Late letters of a twin that are told of in thirty days, lest they fill the event log. Those of
-/// strangers have half of that.
+/// Maximum number of late letters logged per twin in thirty days, so that they cannot fill the event log. For
+/// letters from strangers the limit is half of this.
 const MAX_LATE: usize = 200;
 
-/// What another node says, fit to be shown.
+/// Sanitises and truncates a reason from another node for display.
 #[must_use]
 pub fn shown(reason: &str) -> String {
     let shown = reason.chars().filter(|c| !c.is_control());
@@ -42,18 +42,18 @@ pub fn shown(reason: &str) -> String {
 }
 
 impl Mind {
-    /// Takes a letter in that a mailbox held. Its sender is written what became of it, and one that is
-    /// void by now is told of in the event log.
+    /// Receives a letter from a mailbox and sends its sender a receipt. An expired letter is recorded in the event
+    /// log instead.
     ///
     /// # Errors
-    /// [`ReceiveError`]; of those that pass, the letter is to stay in its box.
+    /// [`ReceiveError`]. After a transient error, the letter should stay in its mailbox.
     pub async fn take_letter(&self, packed: &str) -> Result<MessageReceipt, ReceiveError> {
         let taken = self.take_message(packed, &Carrier::Own).await;
         let Some(receipt) = taken.receipt else {
             return taken.outcome;
         };
         if let Some((twin, letter)) = self.opened(packed)? {
-            // One without a date is not late but malformed.
+            // A letter without a creation time is malformed, not late.
             let late = matches!(
                 &taken.outcome,
                 Err(ReceiveError::Malformed(problem)) if problem.code == "e.m.req.time" && letter.created_time.is_some()
@@ -67,7 +67,7 @@ impl Mind {
         taken.outcome
     }
 
-    /// A message for a twin of this node, however old it is.
+    /// Opens a message for a twin of this node, regardless of its age.
     fn opened(&self, packed: &str) -> Result<Option<(TwinRecord, Message)>, TwinError> {
         let twins = self.store().list_twins()?;
         for to in recipients(packed).unwrap_or_default() {
@@ -81,15 +81,14 @@ impl Mind {
         Ok(None)
     }
 
-    /// How many messages are under way that are no receipts, and how many receipts.
+    /// Counts the messages in the outbox: (non-receipts, receipts).
     pub(super) fn under_way(&self) -> Result<(usize, usize), TwinError> {
         let all = self.store().outbox()?;
         let receipts = all.iter().filter(|one| one.msg_type == RECEIPT).count();
         Ok((all.len() - receipts, receipts))
     }
 
-    /// Writes the sender of a letter what became of it, once in a while. Nobody is written a receipt for a
-    /// receipt.
+    /// Queues a receipt for the sender of a letter, subject to rate limits. Receipts themselves get no receipt.
     async fn send_receipt(
         &self,
         twin: &TwinRecord,
@@ -99,12 +98,12 @@ impl Mind {
         let Some(sender) = letter.from.as_ref().filter(|_| letter.type_ != RECEIPT) else {
             return Ok(());
         };
-        // Other agents do not know these receipts.
+        // Agents that are not twins do not understand these receipts.
         let Some(to) = sender.key() else {
             return Ok(());
         };
         let known = self.is_known(&self.contacts_of(&twin.twin_id)?, sender);
-        // The outbox is not for strangers to fill.
+        // Strangers must not be able to fill the outbox.
         let (most, life_s) = if known {
             (MAX_RECEIPTS, LIFE_S)
         } else {
@@ -135,8 +134,8 @@ impl Mind {
         Ok(())
     }
 
-    /// Settles the message that a receipt is for, as its recipient says. What anybody else says changes
-    /// nothing.
+    /// Records the outcome that a receipt reports for a sent message. A receipt that is not signed by the
+    /// message's recipient is ignored.
     pub(super) async fn heed_receipt(
         &self,
         twin_id: &str,
@@ -174,7 +173,7 @@ impl Mind {
         Ok(())
     }
 
-    /// Tells of a letter that came when it was void, once: it may lie in several boxes.
+    /// Logs a letter that arrived expired. It is logged only once, though several mailboxes may hold a copy.
     async fn came_late(
         &self,
         twin: &TwinRecord,
@@ -182,16 +181,16 @@ impl Mind {
         packed: &str,
     ) -> Result<(), TwinError> {
         let twin_id = twin.twin_id.as_str();
-        // What it says holds as long as its signature does.
+        // A receipt stays valid as long as its signature verifies.
         if letter.type_ == RECEIPT {
             return self.heed_receipt(twin_id, &letter.body).await;
         }
-        // Nobody misses an answer that was of use for a minute, such as that to a ping.
+        // Short-lived replies, such as a ping response, are not worth logging.
         let life = letter.expires_time.zip(letter.created_time);
         if life.is_some_and(|(end, start)| end.saturating_sub(start) <= ANSWER_LIFE_S) {
             return Ok(());
         }
-        // Held from reading what was told to writing it back: its copies may come at the same time.
+        // Locks the read-modify-write of the late-letter list: copies of a letter may arrive concurrently.
         let _telling = self.inner.patching.lock().await;
         let now_s = now_ms() / 1000;
         let name = format!("late/{twin_id}");
@@ -234,7 +233,7 @@ impl Mind {
         Ok(())
     }
 
-    /// Whether a message is in the inbox that is void by now, and so perhaps no longer remembered.
+    /// Whether an expired message is in the inbox. Its replay-protection record may be gone by now.
     fn is_in_inbox(&self, twin_id: &str, letter: &Message) -> Result<bool, TwinError> {
         let from = letter.from.as_ref().map(AnyDid::as_str);
         let inbox = self.store().inbox(twin_id, false, usize::MAX)?;

@@ -1,4 +1,4 @@
-//! Messages under way: tried until they are taken, refused for good, or void; and what became of them.
+//! The outbox: retries messages until they are delivered, permanently refused or expired, and records the outcome.
 
 use std::{
     collections::BTreeSet,
@@ -25,30 +25,30 @@ use crate::{
     ports::{Delivered, DeliveryError},
 };
 
-/// Recipients whose messages are tried at the same time.
+/// Maximum number of recipients delivered to concurrently.
 const AT_ONCE: usize = 16;
-/// The longest pause between two looks at the outbox.
+/// Maximum interval between two scans of the outbox.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-/// Tries after which a message that nobody takes is tried rarely; they take about an hour.
+/// Number of attempts after which an undelivered message is retried less often. They take about an hour.
 const MANY_TRIES: u32 = 120;
-/// The longest pause between two tries of one message, milliseconds: ten minutes.
+/// Maximum delay between two attempts for one message, in milliseconds (ten minutes).
 const LONGEST_WAIT_MS: u64 = 600_000;
 
-/// What came of a try.
+/// The outcome of a delivery attempt.
 pub(super) enum Tried {
-    /// The other side has it in store.
+    /// The recipient has stored the message.
     Delivered,
-    /// A mailbox holds it for the other side.
+    /// A mailbox holds the message for the recipient.
     Held(String),
-    /// It waits for another try, for this reason.
+    /// The message will be retried, for this reason.
     Waits(String),
-    /// It was given up, for this reason.
+    /// Delivery was abandoned, for this reason.
     Refused(String),
 }
 
-/// How long to wait after so many tries, milliseconds: a second, doubled each time, half a minute at the
-/// most, and five minutes after many. What lies in every mailbox waits for ten minutes: its recipient may be
-/// back by then. What lies in some alone waits for so long after ten tries.
+/// The retry delay after `attempts` attempts, in milliseconds. It starts at one second and doubles up to 30
+/// seconds; after many attempts it is five minutes. A message held by every mailbox is retried after ten minutes,
+/// as its recipient may be back by then. If only some hold it, the delay doubles up to ten minutes.
 fn wait_ms(attempts: u32, held: bool, everywhere: bool) -> u64 {
     let growing = 1_000_u64 << attempts.saturating_sub(1).min(16);
     match held {
@@ -59,7 +59,7 @@ fn wait_ms(attempts: u32, held: bool, everywhere: bool) -> u64 {
     }
 }
 
-/// Why a message waits that a mailbox holds.
+/// The status text for a message that a mailbox holds.
 pub(super) fn held(by: &str) -> String {
     format!("the recipient is away; {by} holds it")
 }
@@ -72,8 +72,8 @@ enum Due {
     GiveUp,
 }
 
-/// What is to be done with a message at `now_ms`, where it surely is `sure_ms`. One that would have to wait
-/// for longer than any does was tried by a clock that was set back since.
+/// What to do with a message at `now_ms`. Expiry is checked against `sure_ms`, a time that has certainly been
+/// reached. A delay above the maximum means that the clock was set back, so the message is tried now.
 fn due(message: &OutboxMessage, now_ms: u64, sure_ms: u64) -> Due {
     let wait_ms = message.next_attempt_ms.saturating_sub(now_ms);
     if message.expires_at_ms <= sure_ms {
@@ -85,16 +85,16 @@ fn due(message: &OutboxMessage, now_ms: u64, sure_ms: u64) -> Due {
     }
 }
 
-/// The messages for one recipient that are due, each with whether it is void.
+/// The due messages for one recipient, each with a flag for whether it has expired.
 struct Round {
-    /// Whom they are for, or where they are posted.
+    /// The recipient's DID, or the URL that the messages are posted to.
     place: String,
     messages: Vec<(OutboxMessage, bool)>,
 }
 
 impl Mind {
-    /// Tries what waits in the outbox, again and again; never returns. A recipient that is long in
-    /// answering holds up its own messages alone.
+    /// Delivers and retries outbox messages in a loop; never returns. A slow recipient delays only its own
+    /// messages.
     pub async fn run_outbox(&self) {
         let mut clock = SureClock::default();
         let mut busy = BTreeSet::new();
@@ -137,8 +137,8 @@ impl Mind {
         }
     }
 
-    /// Tries every message of the outbox that is due at `now_ms`, and gives up those that are void.
-    /// Those of stopped twins wait until they go on. Returns when the next of the others is due.
+    /// Tries every outbox message that is due at `now_ms`, and gives up on expired ones. Messages of stopped twins
+    /// wait until the twin resumes. Returns when the next message of a running twin is due.
     ///
     /// # Errors
     /// [`TwinError::Store`].
@@ -158,8 +158,8 @@ impl Mind {
         Ok(None)
     }
 
-    /// What is due, by recipient, but for those that are `busy`: who has waited longest comes first. And
-    /// when the next of the others is due.
+    /// The due messages grouped by recipient, longest-waiting first, skipping `busy` recipients. Also returns when
+    /// the next waiting message is due.
     fn rounds(
         &self,
         now_ms: u64,
@@ -194,8 +194,8 @@ impl Mind {
         Ok((ready, next))
     }
 
-    /// Tries the messages for one recipient one after another: what the courier finds out about it for
-    /// the first serves them all.
+    /// Tries one recipient's messages in sequence, so that the courier's lookup for the first is reused for the
+    /// rest.
     async fn try_round(&self, round: Round) -> Result<(), TwinError> {
         for (message, void) in round.messages {
             if void {
@@ -218,15 +218,15 @@ impl Mind {
         Ok(self.stopped(did).is_some())
     }
 
-    /// Tries a message of the outbox once, and keeps what came of it.
+    /// Makes one delivery attempt for an outbox message, and stores the outcome.
     ///
     /// # Errors
     /// [`TwinError::Store`].
     pub(super) async fn attempt(&self, message: OutboxMessage) -> Result<Tried, TwinError> {
         let mut safe = false;
         let (tried, held_by, last_error) = match self.transport(&message).await {
-            // The mailbox hands it out once the recipient is back, and the recipient says so. It is left
-            // again all the same, for a mailbox may be lost; a receipt is not worth that.
+            // The mailbox delivers the message when the recipient is back, and the recipient sends a receipt. The
+            // message is still retried, because a mailbox may be lost. Receipts are not worth retrying.
             Ok(Delivered::Held { by, everywhere }) if message.msg_type != RECEIPT => {
                 safe = everywhere;
                 let by = by.to_string();
@@ -280,7 +280,7 @@ impl Mind {
             );
         let why = Some(why.to_owned()).filter(|why| !why.is_empty());
         let mut batch = Batch::new().outgoing_settled(&message.twin_id, &message.id, fate, why);
-        // Strangers could fill the audit log with receipts that nobody is there for.
+        // Otherwise strangers could fill the audit log with undeliverable receipts.
         if message.msg_type != RECEIPT {
             batch = batch.audit(audit);
         }
@@ -288,16 +288,16 @@ impl Mind {
         Ok(())
     }
 
-    /// Brings a packed message to its recipient: here, where the twin lives here.
+    /// Delivers a packed message to its recipient, locally if the recipient is a twin of this node.
     async fn transport(&self, message: &OutboxMessage) -> Result<Delivered, DeliveryError> {
         let (url, packed) = (message.to_url.as_deref(), message.packed.as_str());
         let Ok(to) = &message.to.parse::<Did>() else {
-            // It is no twin, so the swarm does not know it.
+            // The recipient is not a twin, so the swarm cannot find it.
             let url = url.ok_or_else(|| DeliveryError::Never("it has no endpoint".to_owned()))?;
             self.inner.courier.post(url, packed).await?;
             return Ok(Delivered::Stored);
         };
-        // It may have another key by now.
+        // The recipient may have rotated its key since.
         let here = self
             .current_did(to)
             .and_then(|did| self.twin_with(did.as_str()))
@@ -316,8 +316,8 @@ impl Mind {
         }
     }
 
-    /// What became of the newest `limit` messages that a twin sent, oldest first. What it answered of
-    /// itself is not among them.
+    /// The delivery status of the newest `limit` messages that a twin sent, oldest first. Automatic replies are
+    /// excluded.
     ///
     /// # Errors
     /// [`TwinError::UnknownTwin`].
@@ -326,18 +326,18 @@ impl Mind {
         let own = |message: &OutboxMessage| message.twin_id == twin_id && !message.automatic;
         let mut under_way = self.store().outbox()?;
         let settled = self.store().settled(twin_id)?;
-        // One may have been settled between the two looks.
+        // A message may have been settled between the two reads.
         under_way.retain(|message| own(message) && !settled.iter().any(|one| one.id == message.id));
         let mut all: Vec<SentState> = settled.into_iter().map(over).collect();
         all.extend(under_way.into_iter().map(waiting));
-        // Without the `Z`, the times of one second are in order too.
+        // Without the `Z`, timestamps within the same second also sort correctly.
         all.sort_by_cached_key(|one| one.sent_at.trim_end_matches('Z').to_owned());
         let older = all.len().saturating_sub(limit.min(MOST_MESSAGES));
         Ok(all.split_off(older))
     }
 }
 
-/// The state of a message that is under way.
+/// The state of a message that is still in the outbox.
 fn waiting(message: OutboxMessage) -> SentState {
     let (status, reason) = match &message.held_by {
         Some(by) => ("held", Some(held(by))),

@@ -16,18 +16,18 @@ use crate::{
     ports::{DeliveryError, Freshness},
 };
 
-/// Most documents fetched for one recipient: its own and those of its mediators.
+/// Maximum number of DID documents fetched for one recipient: its own and those of its mediators.
 const MAX_FETCHED: usize = 4;
 
-/// A recipient, and the way to it.
+/// A recipient, and the route to it.
 pub(super) struct Address {
     party: Party,
-    /// Where its document says that messages go.
+    /// The route given in the recipient's DID document.
     route: Option<Route>,
 }
 
 impl Address {
-    /// A twin, which the swarm finds.
+    /// The address of a twin. It needs no route, because the swarm finds the twin.
     pub(super) fn of_twin(did: &Did) -> Result<Self, TwinError> {
         let party = Party::of(&did.into(), &[]).map_err(DidcommError::from)?;
         Ok(Self { party, route: None })
@@ -37,7 +37,7 @@ impl Address {
         self.party.did()
     }
 
-    /// Where the sealed message is posted, if its document says so.
+    /// The URL to post the sealed message to, if the DID document gives one.
     pub(super) fn url(&self) -> Option<String> {
         self.route.as_ref().map(|route| route.url.clone())
     }
@@ -67,12 +67,12 @@ impl Mind {
     /// Fetches the document of a `did:web` that the user named, within the egress rules.
     ///
     /// # Errors
-    /// Why it could not be had.
+    /// Why the document could not be fetched.
     pub async fn fetch_party(&self, did: &AnyDid) -> Result<Party, DeliveryError> {
         self.inner.courier.fetch_party(did, Freshness::Now).await
     }
 
-    /// The DID that is in force for `did`. Only a `did:key` can have been replaced.
+    /// The current DID for `did`, following key rotations. Only a `did:key` can be rotated.
     pub(super) fn current_of(&self, did: &AnyDid) -> Result<AnyDid, TwinError> {
         match did.key() {
             Some(key) => Ok((&self.current_did(&key)?).into()),
@@ -80,8 +80,8 @@ impl Mind {
         }
     }
 
-    /// The address of a DID that the user named or the twin deals with. With `direct` the caller knows where to
-    /// post, and the endpoint in the document is not used.
+    /// The address of a DID that the user named or that is a contact of the twin. With `direct`, the caller
+    /// supplies the URL and the endpoint in the DID document is ignored.
     pub(super) async fn address_of(
         &self,
         did: &AnyDid,
@@ -120,7 +120,7 @@ impl Mind {
         Ok(address)
     }
 
-    /// Where an automatic answer to `sender` goes, if anywhere. An endpoint that a stranger names gets none.
+    /// The address for an automatic reply to `sender`, if any. Endpoints named by strangers get no reply.
     pub(super) async fn answer_address(&self, sender: &AnyDid, known: bool) -> Option<Address> {
         let address = match sender.key() {
             Some(twin) => Address::of_twin(&twin),
@@ -132,7 +132,7 @@ impl Mind {
         address.inspect_err(unanswered).ok()
     }
 
-    /// Opens a message for a twin. The outer error is the node's, the inner one the message's.
+    /// Opens a message for a twin. The outer error is a failure of this node; the inner one is an invalid message.
     pub(super) async fn open_envelope(
         &self,
         twin_id: &str,

@@ -1,4 +1,4 @@
-//! The way in: a packed message is opened, judged and stored.
+//! Incoming messages: a packed message is opened, checked and stored.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use pagi_api::{
@@ -22,21 +22,21 @@ use crate::{
     mind::{Mind, event_now},
 };
 
-/// The standing from which on a sender is no stranger.
+/// The minimum reputation at which a sender no longer counts as a stranger.
 const BELIEVED: f64 = 0.1;
-/// Longer texts are judged beside the threads that serve everybody, bytes.
+/// Texts longer than this many bytes are judged on a blocking thread, so that they do not stall the async runtime.
 const LONG_TEXT: usize = 16 * 1024;
 
-/// What came of a message, and the recipient's signed word on it where there is a recipient here and
-/// the matter is settled.
+/// The outcome of receiving a message. It has a signed receipt if the recipient is on this node and the outcome is
+/// final.
 pub struct Taken {
-    /// What came of it.
+    /// Whether the message was accepted.
     pub outcome: Result<MessageReceipt, ReceiveError>,
     /// The recipient's receipt.
     pub receipt: Option<Signed<Receipt>>,
 }
 
-/// Who brought a packed message, which says nothing about who wrote it.
+/// Who delivered a packed message. This says nothing about who wrote it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Carrier {
     /// This node itself: from one of its twins, or out of a mailbox.
@@ -48,7 +48,7 @@ pub enum Carrier {
 }
 
 impl Carrier {
-    /// The name that its share of the work is kept under.
+    /// The key of the carrier's rate-limit bucket.
     fn name(&self) -> Option<&str> {
         match self {
             Self::Own => None,
@@ -59,8 +59,8 @@ impl Carrier {
 }
 
 impl Mind {
-    /// Takes a packed message in for the twin of this node that it is meant for. It is stored, once
-    /// and for good, when this returns.
+    /// Receives a packed message for the twin of this node that it is addressed to. On success the message is
+    /// stored durably and exactly once.
     ///
     /// # Errors
     /// [`ReceiveError`].
@@ -68,7 +68,7 @@ impl Mind {
         self.take_message(packed, &Carrier::Own).await.outcome
     }
 
-    /// As [`Mind::receive_message`] for what somebody else brought, with the recipient's receipt.
+    /// Like [`Mind::receive_message`], for a message delivered by `carrier`. Also returns the recipient's receipt.
     pub async fn take_message(&self, packed: &str, carrier: &Carrier) -> Taken {
         let mut keys = Vec::new();
         let carrier = carrier.name();
@@ -146,7 +146,7 @@ impl Mind {
         let (content, unpacked) = self
             .read_message(twin_id, identity, packed, now_s, &limits)
             .await?;
-        // DIDComm lets a message bear no time: it counts as written when it came.
+        // DIDComm allows messages without a timestamp. Those count as created on arrival.
         let until_s = unpacked
             .valid_until_s
             .unwrap_or_else(|| now_s.saturating_add(limits.max_age_s));
@@ -250,7 +250,7 @@ impl Mind {
         }
     }
 
-    /// The message in an envelope for a twin, and what its protocol makes of it.
+    /// Opens an envelope for a twin, and parses the message according to its protocol.
     async fn read_message(
         &self,
         twin_id: &str,
@@ -279,7 +279,7 @@ impl Mind {
         }
     }
 
-    /// Whether a message that is void by now is remembered from the time when it was not.
+    /// Whether an expired message was already received before it expired.
     fn came_in_time(
         &self,
         twin_id: &str,
@@ -297,7 +297,8 @@ impl Mind {
         Ok(self.store().has_received(twin_id, from, &message.id)?)
     }
 
-    /// Whether a twin with these contacts deals with `sender`: it wrote to it, answers it or believes it.
+    /// Whether `sender` is known: the twin wrote to it or allows its research questions, or its reputation is high
+    /// enough.
     pub(super) fn is_known(&self, contacts: &Contacts, sender: &AnyDid) -> bool {
         let mut listed = contacts.known.iter().chain(&contacts.research);
         let believed = || {
@@ -314,7 +315,7 @@ impl Mind {
             return Ok(gate.judge(Subject::Text(&text)));
         }
         let judged = tokio::task::spawn_blocking(move || gate.judge(Subject::Text(&text))).await;
-        // It only fails where the node ends.
+        // This only fails when the node shuts down.
         judged.map_err(|_| ReceiveError::TooMany)
     }
 }
@@ -335,9 +336,9 @@ pub(super) fn open_whenever(packed: &str, identity: &SigningIdentity) -> Option<
     }
 }
 
-/// What a received message writes: itself, the event and the audit record. What it says is in the
-/// inbox alone. The times are when its age rules it out, and now. Of what strangers ask and the node
-/// settles by itself there is no account, or it would push all else out of the logs.
+/// The writes for a received message: the inbox entry, the event and the audit record. Only the inbox gets the
+/// content. `until_s` is when the message becomes too old to accept. Strangers' messages that the node handles
+/// automatically get no event or audit record, as they could flood the logs.
 fn received(
     twin_id: &str,
     unpacked: &Unpacked,
@@ -384,11 +385,10 @@ fn received(
     batch.event(event).audit(audit)
 }
 
-/// The DIDs that a packed message is meant for, as its outside says: proof of nothing, but it tells
-/// whose key to try.
+/// The recipient DIDs named on a packed message's envelope. They are unverified, but show which key to try.
 ///
 /// # Errors
-/// [`ReceiveError::Malformed`] for what is neither encrypted nor signed.
+/// [`ReceiveError::Malformed`] if the message is neither encrypted nor signed.
 pub fn recipients(packed: &str) -> Result<Vec<String>, ReceiveError> {
     let malformed = || ReceiveError::Malformed("e.m.msg".into());
     let outside: Map<String, Value> = serde_json::from_str(packed).map_err(|_| malformed())?;

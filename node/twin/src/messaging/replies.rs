@@ -17,11 +17,11 @@ use crate::{error::TwinError, mind::Mind};
 
 /// The longest wait for an answer, seconds.
 pub const MAX_WAIT_S: u64 = 600;
-/// Messages of the inbox among which the answer is looked for.
+/// Number of newest inbox messages that are searched for the answer.
 const NEWEST: usize = 200;
 
 impl Mind {
-    /// Sends a research question that is void after `life`.
+    /// Sends a research question that expires after `life`.
     ///
     /// # Errors
     /// Those of [`Mind::send_message`].
@@ -76,8 +76,8 @@ impl Mind {
         }))
     }
 
-    /// Waits for the first message from `from` that answers the message `id` in its thread, among those
-    /// that come after place `after` of the event log. `None` when none came in time.
+    /// Waits for the first reply from `from` to the message `id` in its thread, considering only events after
+    /// position `after` in the event log. `None` on timeout.
     pub(super) async fn reply(
         &self,
         twin_id: &str,
@@ -92,14 +92,14 @@ impl Mind {
             source: None,
         };
         let mut tail = self.store().follow(after, filter);
-        // That a question was accepted is no answer to it yet.
+        // Accepting a question does not answer it.
         let accepted = format!("{}/1.0/accept", research::PROTOCOL);
         let found = async {
             while let Some(logged) = tail.next().await? {
                 let said = &logged.event.payload;
                 let answers = (said["thid"] == thid || said["pthid"] == thid)
                     && said["from"] == from
-                    // What a twin asks itself comes in too.
+                    // A question that a twin sends to itself also arrives here.
                     && said["id"] != id
                     && said["msg_type"] != accepted;
                 if !answers {

@@ -10,10 +10,11 @@ use super::{Address, LIFE_S, packing, queued};
 use crate::{Mind, TwinError};
 
 impl Mind {
-    /// The writes that put `text` into a twin's own inbox and, for `to`, into its outbox. [`Mind::wake_outbox`] follows them.
+    /// The writes that put `text` into a twin's own inbox and, if `to` is given, into its outbox. Call
+    /// [`Mind::wake_outbox`] after committing them.
     ///
     /// # Errors
-    /// [`TwinError::UnknownTwin`], [`TwinError::Invalid`] where `to` is no DID, [`TwinError::Stopped`].
+    /// [`TwinError::UnknownTwin`], [`TwinError::Invalid`] if `to` is not a DID, [`TwinError::Stopped`].
     pub fn result_messages(
         &self,
         twin_id: &str,
@@ -63,7 +64,7 @@ impl Mind {
             .audit(audit))
     }
 
-    /// Has the outbox look for messages that are due.
+    /// Wakes the outbox task, so that it checks for due messages.
     pub fn wake_outbox(&self) {
         self.inner.outbox.notify_one();
     }

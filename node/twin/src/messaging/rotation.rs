@@ -1,4 +1,4 @@
-//! Keys that took the place of others: a twin's own, and those heard of.
+//! Key rotations: those of this node's twins, and those received from other nodes.
 
 use std::collections::BTreeMap;
 
@@ -9,25 +9,25 @@ use serde_json::{Value, json};
 
 use crate::{error::TwinError, mind::Mind};
 
-/// Most rotations that one DID is followed through, and that are noted of one after another.
+/// Maximum length of a chain of rotations, both when following one and when recording one.
 const MAX_STEPS: usize = 64;
-/// Most rotations noted. Those of DIDs that are nobody's contact have half of that.
+/// Maximum number of stored rotations. For DIDs that are not a contact of any twin, the limit is half of this.
 const MAX_NOTED: usize = 2_048;
 
 fn document(old: &Did) -> String {
     format!("rotation/{old}")
 }
 
-/// Where the DID is noted whose place `new` took.
+/// The name of the document that records which DID `new` replaced.
 fn heir(new: &str) -> String {
     format!("heir/{new}")
 }
 
-/// The statements by which `earlier` keys were given up, by name: without them nobody could tell whose
-/// keys they were, so they go into a backup.
+/// The rotation statements that retired the `earlier` keys, by document name. They go into a backup, because they
+/// are the only link between those keys and their owner.
 ///
 /// # Errors
-/// Those of every read.
+/// Any error from reading the store.
 pub fn rotations_of(
     store: &Store,
     earlier: &[SigningIdentity],
@@ -42,11 +42,10 @@ pub fn rotations_of(
     Ok(found)
 }
 
-/// Takes the rotations among the `documents` of a backup in, but for those of keys of which one is
-/// known here.
+/// Restores the rotations among a backup's `documents`. Skips keys that already have a stored rotation.
 ///
 /// # Errors
-/// Those of every read and write.
+/// Any error from reading or writing the store.
 pub async fn restore_rotations(
     store: &Store,
     documents: &BTreeMap<String, Value>,
@@ -65,7 +64,7 @@ pub async fn restore_rotations(
     store.write(batch).await.map(drop)
 }
 
-/// The DID that is in force for `did`, as far as `store` knows: itself, or what took its place.
+/// The current DID for `did`, following the rotations in `store`; `did` itself if it was never rotated.
 ///
 /// # Errors
 /// [`TwinError::Store`].
@@ -83,8 +82,8 @@ pub fn current_did(store: &Store, did: &Did) -> Result<Did, TwinError> {
 }
 
 impl Mind {
-    /// Gives a twin another key. The statement, signed by the old and the new one, is in store when
-    /// this returns; the swarm is to be told.
+    /// Rotates a twin's key. The statement, signed by the old and the new key, is stored when this returns. The
+    /// caller must announce it to the swarm.
     ///
     /// # Errors
     /// [`TwinError::UnknownTwin`], [`TwinError::Key`].
@@ -111,15 +110,15 @@ impl Mind {
             .audit(audit);
         let batch = self.contacts_follow(batch, old.did(), new.did())?;
         self.store().write(batch).await?;
-        // The record decides which key counts, so the change is made already. What fails or is interrupted
-        // here is done at the next start.
+        // The twin's record decides which key is current, so the rotation has already taken effect. If this step
+        // fails or is interrupted, it is completed at the next start.
         if let Err(error) = keys.advance_twin(twin_id) {
             tracing::warn!(twin_id, %error, "the old key's file could not be replaced yet");
         }
         Ok(statement)
     }
 
-    /// Finishes what interrupted rotations left, for every twin.
+    /// Completes interrupted rotations for every twin.
     ///
     /// # Errors
     /// [`TwinError::Key`] where a twin's key is lost.
@@ -128,7 +127,8 @@ impl Mind {
         twins.iter().try_for_each(|twin| self.finish_rotation(twin))
     }
 
-    /// Puts the key in force that the twin's record names, and takes away one that did not come to be.
+    /// Activates the key that the twin's record names, or deletes the new key of a rotation that was never
+    /// committed.
     fn finish_rotation(&self, twin: &TwinRecord) -> Result<(), TwinError> {
         let keys = &self.inner.keys;
         keys.twin(&twin.twin_id, &twin.did)?;
@@ -140,7 +140,7 @@ impl Mind {
         Ok(())
     }
 
-    /// Whether there is room to note one more rotation, of a `contact` or of somebody else.
+    /// Whether there is room to store one more rotation. The limit is higher for a `contact`.
     #[must_use]
     pub fn notes_rotations(&self, contact: bool) -> bool {
         let most = if contact { MAX_NOTED } else { MAX_NOTED / 2 };
@@ -148,7 +148,7 @@ impl Mind {
         noted.is_ok_and(|noted| noted < most)
     }
 
-    /// Whether a rotation adds to a line of keys that is as long as any may be, or closes a ring.
+    /// Whether a rotation would make a chain of keys too long, or form a cycle.
     fn is_endless(&self, rotation: &Rotation) -> Result<bool, TwinError> {
         let mut earlier = rotation.old.to_string();
         for _ in 1..MAX_STEPS {
@@ -161,12 +161,11 @@ impl Mind {
         Ok(true)
     }
 
-    /// Notes a rotation heard of. Of two that an old key signed, the first one heard counts, and so it does
-    /// of two that name one heir: keys cost nothing, and whoever has one could give it any number of them
-    /// to take the place of.
+    /// Stores a received rotation. If two rotations have the same old key or the same new key, the first one
+    /// received wins. Keys cost nothing, so an attacker could otherwise give one key any number of predecessors.
     ///
     /// # Errors
-    /// [`TwinError::Invalid`] where the statement does not hold.
+    /// [`TwinError::Invalid`] if the statement fails verification.
     pub async fn note_rotation(&self, statement: &RotationStatement) -> Result<bool, TwinError> {
         let rotation = statement
             .verify()
@@ -204,7 +203,7 @@ impl Mind {
             .collect())
     }
 
-    /// The DID that is in force for `did`: itself, or what took its place.
+    /// The current DID for `did`, following key rotations; `did` itself if it was never rotated.
     ///
     /// # Errors
     /// [`TwinError::Store`].
@@ -212,7 +211,7 @@ impl Mind {
         current_did(self.store(), did)
     }
 
-    /// The twin of this node with a DID, and the key of that DID: the one in force, or an earlier one.
+    /// The twin of this node that `did` belongs to, and the key for `did`, which may be current or retired.
     pub(super) fn addressee(
         &self,
         twins: &[TwinRecord],

@@ -1,55 +1,55 @@
-//! How many messages are taken: from everybody together, and from any one sender; and how often a receipt
-//! is written. Sans-IO.
+//! Rate limits for incoming messages (overall and per sender) and for outgoing receipts. Sans-IO.
 
 use std::collections::BTreeMap;
 
-/// Messages taken at once, and every hour after that: from all senders.
+/// Rate limit for messages from all senders together.
 const ALL: Rate = Rate {
     burst: 300,
     per_h: 100 * 3_600,
 };
-/// The same from one of those who bring them, a node or everybody who posts by HTTP: less than all, or one
-/// could keep away what others bring.
+/// Rate limit per carrier (one node, or all HTTP clients together). It is below the overall limit, so that one
+/// carrier cannot starve the others.
 const ONE_CARRIER: Rate = Rate {
     burst: 100,
     per_h: 25 * 3_600,
 };
-/// So many messages does one count for that cannot be read.
+/// An unreadable message counts as this many messages against its carrier's limit.
 const UNREADABLE: u64 = 10;
-/// The same from one sender the twin deals with.
+/// Rate limit per known sender.
 const ONE: Rate = Rate {
     burst: 60,
     per_h: 5 * 3_600,
 };
-/// The same from one sender the twin has never written to; the anonymous count as one of them.
+/// Rate limit per stranger, a sender the twin has never written to. All anonymous senders count as one stranger.
 const STRANGER: Rate = Rate {
     burst: 20,
     per_h: 3_600,
 };
-/// From all strangers together.
+/// Rate limit for all strangers together.
 const STRANGERS: Rate = Rate {
     burst: 200,
     per_h: 10 * 3_600,
 };
-/// New messages of all strangers together. Each is remembered for thirty days, and those of so long a time
-/// fit into the half of the memory that strangers may have.
+/// Rate limit for new messages stored from all strangers together. Each is remembered for thirty days, and thirty
+/// days' worth fits into the half of that memory that strangers may use.
 const NEW: Rate = Rate {
     burst: 10_000,
     per_h: 120,
 };
-/// The same of one stranger, lest it leave nothing to the others; the anonymous count as one of them.
+/// Rate limit for new messages stored per stranger, so that one cannot use up the shared quota. All anonymous
+/// senders count as one stranger.
 const NEW_OF_ONE: Rate = Rate {
     burst: 200,
     per_h: 20,
 };
-/// Senders kept in mind.
+/// Maximum number of senders tracked.
 const MAX_SENDERS: usize = 4_096;
-/// A letter lies in several boxes, and its sender leaves it there again: one receipt for it in an hour is
-/// enough, in milliseconds.
+/// Minimum interval between receipts for the same letter, in milliseconds. A letter can arrive repeatedly: several
+/// mailboxes hold it, and its sender retries.
 const ONE_RECEIPT_MS: u64 = 3_600_000;
-/// Letters kept in mind for that.
+/// Maximum number of letters tracked for the receipt interval.
 const MAX_LETTERS: usize = 4_096;
-/// What one message takes of a bucket: a rate of one in an hour gives so much in that time.
+/// The cost of one message in bucket units. A rate of one message per hour refills one unit per millisecond.
 const TOKEN: u64 = 3_600_000;
 
 #[derive(Clone, Copy, Debug)]
@@ -58,7 +58,7 @@ struct Rate {
     per_h: u64,
 }
 
-/// A bucket that fills with time and gives one [`TOKEN`] for each message.
+/// A token bucket. It refills over time, and each message costs one [`TOKEN`].
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
     left: u64,
@@ -100,7 +100,7 @@ pub struct Throttle {
     all: Option<Bucket>,
     strangers: Option<Bucket>,
     new: Option<Bucket>,
-    /// Strangers that brought something new lately: few, for all together bring little.
+    /// Buckets of strangers that recently sent a new message. The shared limit keeps this map small.
     newcomers: BTreeMap<String, Bucket>,
     senders: BTreeMap<String, Bucket>,
     carriers: BTreeMap<String, Bucket>,
@@ -109,8 +109,8 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// Whether one more message that `carrier` brings may be looked at, at `now_ms` (milliseconds since any
-    /// start). The node's own messages have no carrier.
+    /// Whether the rate limits allow processing one more message from `carrier` at `now_ms` (milliseconds since
+    /// any fixed epoch). The node's own messages have no carrier.
     pub fn admit_any(&mut self, carrier: Option<&str>, now_ms: u64) -> bool {
         if let Some(carrier) = carrier {
             let bucket = bucket(&mut self.carriers, carrier, ONE_CARRIER, now_ms);
@@ -123,15 +123,15 @@ impl Throttle {
             .take(ALL, now_ms)
     }
 
-    /// What `carrier` brought could not be read.
+    /// Penalises `carrier` for delivering an unreadable message.
     pub fn unreadable(&mut self, carrier: &str) {
         if let Some(bucket) = self.carriers.get_mut(carrier) {
             bucket.left = bucket.left.saturating_sub((UNREADABLE - 1) * TOKEN);
         }
     }
 
-    /// Whether one more message of `sender` may be taken; `None` is an anonymous one. The twin has
-    /// dealt with those that are `known`.
+    /// Whether the rate limits allow one more message from `sender` (`None` if anonymous). `known` is false for
+    /// strangers.
     pub fn admit(&mut self, sender: Option<&str>, known: bool, now_ms: u64) -> bool {
         let sender = sender.unwrap_or_default();
         let rate = if known { ONE } else { STRANGER };
@@ -144,8 +144,7 @@ impl Throttle {
                     .take(STRANGERS, now_ms))
     }
 
-    /// Whether one more message of a stranger may be remembered that never came before; `None` is an
-    /// anonymous one.
+    /// Whether the quota allows storing one more new message from a stranger (`None` if anonymous).
     pub fn admit_new(&mut self, sender: Option<&str>, now_ms: u64) -> bool {
         let all = self.new.get_or_insert(Bucket::full(NEW, now_ms));
         if !all.take(NEW, now_ms) {
@@ -166,7 +165,7 @@ impl Throttle {
         admitted
     }
 
-    /// Takes back that a message of `sender` was admitted as new: it was not stored.
+    /// Refunds the quota for a new message from `sender` that was admitted but not stored.
     pub fn not_stored(&mut self, sender: Option<&str>) {
         if let Some(all) = &mut self.new {
             all.give_back(NEW);
@@ -176,7 +175,7 @@ impl Throttle {
         }
     }
 
-    /// Whether a receipt may be written for a letter, known by its CID.
+    /// Whether a receipt may be sent for the letter with this CID.
     pub fn admit_receipt(&mut self, letter: &str, now_ms: u64) -> bool {
         self.receipts
             .retain(|_, at_ms| now_ms.saturating_sub(*at_ms) < ONE_RECEIPT_MS);
@@ -196,7 +195,7 @@ fn bucket<'a>(
     now_ms: u64,
 ) -> Option<&'a mut Bucket> {
     if !buckets.contains_key(name) && buckets.len() >= MAX_SENDERS {
-        // Those that have been quiet for long make room.
+        // Evict idle buckets, which have refilled completely.
         buckets.retain(|_, bucket| {
             bucket.fill(rate, now_ms);
             bucket.left < rate.burst * TOKEN

@@ -4,14 +4,14 @@ use serde_json::{Number, Value};
 
 use super::condition::{Condition, Figure, figures, named, relevant, tidy};
 
-/// One call and what came of it.
+/// One tool call and its result.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Call {
     /// The tool.
     pub tool: String,
     /// What it returned, or why it failed.
     pub result: Result<Value, CallFailure>,
-    /// Whether the answer may rest on it.
+    /// Whether the answer may be based on this call.
     pub answers: bool,
 }
 
@@ -32,11 +32,11 @@ pub struct Judged {
     pub reached: bool,
     /// The answer, or why there is none.
     pub output: String,
-    /// Indices of the calls the answer rests on.
+    /// Indices of the calls that the answer is based on.
     pub contributed: Vec<usize>,
 }
 
-/// At most so many lines of one tool's result go into an answer.
+/// Maximum number of lines of one tool's result that go into an answer.
 const MAX_LINES: usize = 20;
 
 /// Judges `calls` for `goal`.
@@ -79,7 +79,7 @@ pub fn judge(goal: &str, condition: Option<&Condition>, calls: &[Call]) -> Judge
     judged
 }
 
-/// The answer to a goal with a condition; `None` where no call has a figure it is about.
+/// The answer to a goal with a condition; `None` if no call returned a figure relevant to the condition.
 fn check(goal: &str, condition: &Condition, calls: &[Call]) -> Option<Judged> {
     let mut contributed = Vec::new();
     let mut figures: Vec<Figure> = Vec::new();
@@ -118,17 +118,17 @@ fn check(goal: &str, condition: &Condition, calls: &[Call]) -> Option<Judged> {
     })
 }
 
-/// Figures in words.
+/// Formats figures as a comma-separated list.
 fn list<'a>(figures: impl IntoIterator<Item = &'a Figure>) -> String {
     let words: Vec<String> = figures.into_iter().map(Figure::words).collect();
     words.join(", ")
 }
 
-/// A goal that names so many figures of a result is answered with them alone.
+/// Maximum number of figures that a goal may name and still be answered with only those figures.
 const MOST_NAMED: usize = 8;
 
-/// The figures of `result` that the goal asks for by name, in words; `None` where it names none, or
-/// so many that the whole result reads better.
+/// Formats the figures of `result` that the goal asks for by name. `None` if it names none, or so many that the
+/// whole result reads better.
 fn asked_for(goal: &str, result: &Value) -> Option<String> {
     if result
         .as_object()
@@ -147,7 +147,7 @@ fn describe(goal: &str, calls: &[Call]) -> Judged {
     let mut parts = Vec::new();
     for (index, call) in calls.iter().enumerate().filter(|(_, call)| call.answers) {
         let Ok(result) = &call.result else { continue };
-        // A tool that was tried beside the best one answers only where the best one did not.
+        // Results of other tools are used only if the best-ranked tool gave no answer.
         if !contributed.is_empty() {
             break;
         }
@@ -163,7 +163,7 @@ fn describe(goal: &str, calls: &[Call]) -> Judged {
     }
 }
 
-/// `result` in words; `None` where it is empty.
+/// Formats `result` as text; `None` if it is empty.
 #[must_use]
 pub fn words(result: &Value) -> Option<String> {
     match result {
@@ -217,7 +217,7 @@ pub fn words(result: &Value) -> Option<String> {
     }
 }
 
-/// `number` without the last digits that doubles leave: 114.24 for 114.24000000000001.
+/// Formats `number` without floating-point noise: 114.24 for 114.24000000000001.
 fn plain(number: &Number) -> String {
     let value = number.as_f64().filter(|_| number.is_f64());
     let short = value.and_then(|value| format!("{value:.12e}").parse::<f64>().ok());

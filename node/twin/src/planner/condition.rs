@@ -94,7 +94,7 @@ impl Condition {
             } else {
                 Comparison::Below
             };
-            // No figure says that it is in such a unit.
+            // Figures never carry these units, so the limit cannot be checked.
             if limit.name("other").is_some() {
                 return None;
             }
@@ -124,13 +124,13 @@ impl Condition {
         })
     }
 
-    /// `goal` without the words that compare: "higher than" says nothing of what is compared.
+    /// `goal` without its comparison words: "higher than" says nothing about what is compared.
     #[must_use]
     pub fn blanked(goal: &str) -> String {
         CONDITION.replace_all(goal, " ").into_owned()
     }
 
-    /// Whether `value` is on the side that counts.
+    /// Whether `value` satisfies the condition.
     #[must_use]
     pub fn holds(&self, value: f64) -> bool {
         match self.comparison {
@@ -175,7 +175,7 @@ pub struct Figure {
 }
 
 impl Figure {
-    /// Whether it says how many there are, rather than how much.
+    /// Whether the figure is a count, rather than a percentage, duration or size.
     #[must_use]
     pub fn counts(&self) -> bool {
         !(self.percent || self.seconds || self.label.ends_with("bytes"))
@@ -226,7 +226,7 @@ fn span(seconds: f64) -> String {
     format!("{} s", tidy(seconds))
 }
 
-/// Keys whose text names the record they stand in.
+/// JSON keys whose value is the name of the record that contains them.
 const NAMING_KEYS: &[&str] = &["name", "mount", "label", "title", "id", "device"];
 
 /// Every number in `result`.
@@ -301,9 +301,9 @@ fn collect(value: &Value, path: &mut Vec<String>, found: &mut Vec<Figure>, depth
     }
 }
 
-/// The figures of `result` that `condition` is about: percentages for a percentage, amounts for an
-/// amount, and for a bare number only figures that the goal names. Of the first two, those that the
-/// goal names where it names any.
+/// The figures of `result` that `condition` applies to: percentages for a percentage limit, byte amounts for a
+/// byte limit. If the goal names some of those, only they are returned. For a bare number, only figures that the
+/// goal names are returned.
 #[must_use]
 pub fn relevant(result: &Value, condition: &Condition, goal: &str) -> Vec<Figure> {
     let bare = !condition.percent && !condition.bytes;
@@ -333,9 +333,9 @@ fn names_a_thing(goal: &str) -> bool {
     terms.iter().any(|term| is_thing(term) && !machine(term))
 }
 
-/// Words that say which figure of a thing is meant, not which thing.
+/// Qualifiers that select a figure of a resource ("free", "total"), rather than the resource.
 const WHICH: &str = "free available used occupied total left average maximum minimum full empty";
-/// Things of which a percentage says how full or busy they are.
+/// Resources for which a percentage means how full or busy they are.
 const FILLED: &str = "memory ram swap cpu processor core disk drive volume partition storage";
 
 static WHICH_STEMS: LazyLock<BTreeSet<String>> = LazyLock::new(|| term_set(WHICH));
@@ -355,7 +355,7 @@ static SIDES: LazyLock<Regex> = LazyLock::new(|| {
     .expect("a literal pattern compiles")
 });
 
-/// Which part of a thing is meant: what is free of it, what is used, or all.
+/// Which amount of a resource is meant: free, used or total.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Side {
     Free,
@@ -364,7 +364,7 @@ enum Side {
 }
 
 impl Side {
-    /// Of several, what is free goes first: "how much of the total memory is free?"
+    /// If the goal mentions several, `Free` wins: "how much of the total memory is free?"
     fn of_goal(goal: &str) -> Option<Self> {
         let said = |side| {
             SIDES
@@ -387,8 +387,8 @@ impl Side {
     }
 }
 
-/// The figures that tell of `side`, where there are any; else, but for what is free, those that tell of
-/// none. A percentage of what is used tells what is free as well.
+/// The figures for `side`. If there are none, falls back to figures without a side, except for `Free`. A used
+/// percentage is converted to a free percentage when needed.
 fn sided(figures: &[Figure], side: Option<Side>) -> Vec<Figure> {
     let Some(side) = side else {
         return figures.to_vec();
@@ -419,8 +419,8 @@ fn sided(figures: &[Figure], side: Option<Side>) -> Vec<Figure> {
     }
 }
 
-/// The figures whose label names a thing that `goal` names, by that word or one for the same; of those,
-/// the ones that `goal` says which of (free, used, total; how many), where it says so.
+/// The figures whose label names something that `goal` names, directly or by a synonym. If `goal` has a qualifier
+/// (free, used, total, how many), only the matching figures are kept.
 #[must_use]
 pub fn named(figures: &[Figure], goal: &str) -> Vec<Figure> {
     let words = widened(&term_set(goal));
@@ -435,7 +435,7 @@ pub fn named(figures: &[Figure], goal: &str) -> Vec<Figure> {
         .filter(|figure| !shared(figure).is_subset(&WHICH_STEMS))
         .cloned()
         .collect();
-    // "How much free RAM?" is not answered by what else is free.
+    // "How much free RAM?" must not be answered with another resource that is free.
     let pool: Vec<Figure> = match things.is_empty() {
         false => things,
         true if names_a_thing(goal) => Vec::new(),

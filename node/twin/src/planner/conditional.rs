@@ -1,4 +1,4 @@
-//! Goals that order an act if a reading passes a limit: "Check the disk and send an alert if above 80 %". Pure.
+//! Goals that order an action if a reading passes a limit: "Check the disk and send an alert if above 80 %". Pure.
 
 use std::sync::LazyLock;
 
@@ -21,13 +21,13 @@ r"(?i)^(?:(?P<lead>.+?)(?:,?\s+and|[.,;])\s+)?if\s+(?P<when>.+?\d[^,\s]*(?:\s+(?
 r"(?i)^(?:(?P<lead>.+?)(?:,?\s+and|[.,;])\s+)?(?P<act>.+?),?\s+if\s+(?P<when>.+)$",
 ].map(pattern)
 });
-/// Joins a second condition or a second order.
+/// Matches words that join a second condition or a second order.
 static MORE: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?i)\b(?:and|or|but|unless|else|otherwise|for|while)\b|[.;]\s"));
-/// Parameters that can carry what was found.
+/// Names of parameters that can carry the finding as a message.
 const MESSAGES: [&str; 6] = ["message", "text", "body", "content", "reason", "title"];
 
-/// The limit of a goal that has nothing to say unless it is passed: "Check the disk and tell me if it is above 80 %".
+/// The condition of a goal that reports only if it is met: "Check the disk and tell me if it is above 80 %".
 #[must_use]
 pub fn reports_only_if(goal: &str) -> Option<Condition> {
     let found = FORMS.iter().find_map(|form| form.captures(goal.trim()))?;
@@ -45,7 +45,7 @@ pub fn reports_only_if(goal: &str) -> Option<Condition> {
     })
 }
 
-/// An act that depends on one limit.
+/// An action that depends on one limit.
 #[derive(Debug)]
 pub struct Conditional<'a> {
     /// The goal that takes the reading.
@@ -81,7 +81,7 @@ impl<'a> Conditional<'a> {
         })
     }
 
-    /// Whether a reading passes the limit; `None` if `calls` measured nothing of the kind.
+    /// Whether a reading passes the limit; `None` if `calls` returned no relevant figure.
     #[must_use]
     pub fn holds(&self, calls: &[Call]) -> Option<bool> {
         let results = calls
@@ -94,7 +94,7 @@ impl<'a> Conditional<'a> {
             .max()
     }
 
-    /// The act's parameters. Where the goal gives no message, that is the `finding`.
+    /// The action's parameters. If the goal gives no message, `finding` is used as the message.
     #[must_use]
     pub fn parameters(&self, finding: &str) -> Value {
         let mut parameters = told(self.tool, &Slots::parse(&self.act), &self.act).parameters;

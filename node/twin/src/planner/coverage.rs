@@ -1,8 +1,8 @@
 //! Whether an answer is about what the goal asks for. Pure.
 //!
-//! A tool that fits some of a goal's words may answer another question: the disk for the memory, the
-//! twins for the files. So the things a goal names are looked for in what the answering tools are, in
-//! what they returned and in the answer; where a thing is missing, the goal was not reached.
+//! A tool that matches some of a goal's words may answer a different question: disk instead of memory, twins
+//! instead of files. So each thing a goal names is looked for in the descriptions of the answering tools, in their
+//! results and in the answer. If one is missing, the goal was not reached.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::lexical::terms;
 
-/// Words for the same thing.
+/// Groups of synonyms.
 const SAME: &[&[&str]] = &[
     &["memory", "ram"],
     &["cpu", "cpus", "processor", "core"],
@@ -49,7 +49,7 @@ const SAME: &[&[&str]] = &[
     &["word", "text"],
 ];
 
-/// Things: an answer that does not speak of one that the goal names is an answer to something else.
+/// Nouns that count as "things". If the goal names one and the answer does not, the answer is off topic.
 const THINGS: &str = "account address alarm album appointment archive article artifact battery bill \
     birthday bluetooth book bookmark branch browser bug calendar camera car certificate chat code \
     commit contact contract country cpu credential currency customer database date deadline device \
@@ -63,13 +63,13 @@ const THINGS: &str = "account address alarm album appointment archive article ar
     timer timetable traffic train translation twin update upload user video volume weather website \
     wifi window wine";
 
-/// Light words that say which answer is asked for.
+/// [`LIGHT`] words that still matter, because they select which answer is wanted.
 const WHICH_ONE: &str = "average difference double first half highest largest last lowest mean next past \
     second third top";
-/// What may be said of an answer beyond [`LIGHT`] words.
+/// Further words, such as units, that are ignored like [`LIGHT`] words.
 const PLAIN: &str = "available data figure gb gib info kb kib load mb mib overview run running statistic \
     summary tb tib";
-/// What a question says beside what a note is about.
+/// Words that only phrase a question about a note, so the note need not contain them.
 const ASKING: &str = "appear ask asked date day do exact exactly find found go going happen have hour \
     information keep keeping kept know known list look memory mention mentioned moment note place put \
     recall remember remind said say search tell time told way";
@@ -78,7 +78,7 @@ static WHICH_STEMS: LazyLock<BTreeSet<String>> = LazyLock::new(|| stems(WHICH_ON
 static PLAIN_STEMS: LazyLock<BTreeSet<String>> = LazyLock::new(|| stems(PLAIN));
 static ASKING_STEMS: LazyLock<BTreeSet<String>> = LazyLock::new(|| stems(ASKING));
 static ASIDE: LazyLock<Regex> = LazyLock::new(|| pattern(r"\([^)]*\)"));
-/// "Anna's phone": whose a thing is, and the thing.
+/// Matches a possessive such as "Anna's phone", and captures the owner.
 static OWNED: LazyLock<Regex> = LazyLock::new(|| pattern(r"([\p{L}-]+)['’]s\s+[\p{L}-]+"));
 static WHOSE: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?i)\b(?:who|whose)\b"));
 static DIGITS: LazyLock<Regex> = LazyLock::new(|| pattern(r"\d+"));
@@ -100,14 +100,14 @@ fn stems(words: &str) -> BTreeSet<String> {
     terms(words).into_iter().collect()
 }
 
-/// `words` (stems) and every word for the same thing.
+/// `words` (stems) plus all their synonyms.
 #[must_use]
 pub fn widened(words: &BTreeSet<String>) -> BTreeSet<String> {
     let same = words.iter().filter_map(|word| GROUPS.get(word)).flatten();
     words.iter().chain(same).cloned().collect()
 }
 
-/// `words`, where each that `known` lacks gives way to those for the same thing that it has.
+/// `words`, with each word that is not in `known` replaced by its synonyms in `known`, if there are any.
 #[must_use]
 pub fn translated(words: &BTreeSet<String>, known: &BTreeSet<String>) -> BTreeSet<String> {
     let mut out = BTreeSet::new();
@@ -123,19 +123,19 @@ pub fn translated(words: &BTreeSet<String>, known: &BTreeSet<String>) -> BTreeSe
     out
 }
 
-/// Whether a stem names a thing.
+/// Whether a stem is one of the nouns in `THINGS`.
 #[must_use]
 pub fn is_thing(stem: &str) -> bool {
     THING_STEMS.contains(stem)
 }
 
-/// Whether a stem carries too little to be looked for.
+/// Whether a stem is a light word: one with too little meaning to look for in an answer.
 #[must_use]
 pub fn is_light(stem: &str) -> bool {
     LIGHT_STEMS.contains(stem)
 }
 
-/// What a goal asks about, as pairs of word and stem: literals, names and light words aside.
+/// What a goal asks about, as (word, stem) pairs, excluding literals, names and light words.
 fn asked(goal: &str) -> Vec<(String, String)> {
     let bare = without_literals(goal);
     let mut found = Vec::new();
@@ -153,9 +153,9 @@ fn asked(goal: &str) -> Vec<(String, String)> {
     found
 }
 
-/// The words of `goal` that `known` (stems) does not speak of, where that means that the goal was not
-/// reached: a thing is missing, or more than half of what was asked. `literal` says that the matter of
-/// the goal was a literal that a tool took (an expression, a URL), so that only things count.
+/// The words of `goal` that `known` (stems) does not cover, if they show that the goal was not reached: a thing is
+/// missing, or more than half of the words. `literal` means that the goal's subject was a literal passed to a tool
+/// (an expression, a URL); then only things count.
 #[must_use]
 pub fn missing(goal: &str, known: &BTreeSet<String>, literal: bool) -> Vec<String> {
     let known = widened(known);
@@ -172,7 +172,7 @@ pub fn missing(goal: &str, known: &BTreeSet<String>, literal: bool) -> Vec<Strin
     }
 }
 
-/// The stems of all that `goal` asks about and `known` (stems) does not speak of, be they few or many.
+/// The stems of everything that `goal` asks about and `known` (stems) does not cover, with no threshold.
 #[must_use]
 pub fn unspoken(goal: &str, known: &BTreeSet<String>) -> BTreeSet<String> {
     let known = widened(known);
@@ -180,8 +180,8 @@ pub fn unspoken(goal: &str, known: &BTreeSet<String>) -> BTreeSet<String> {
     asked.filter(|stem| !known.contains(stem)).collect()
 }
 
-/// The words of `goal`, names included, that `known` (stems) does not speak of and that say more than
-/// [`LIGHT`] ones. For whom an order is done is none of them.
+/// The words of `goal`, including names, that `known` (stems) does not cover and that mean more than [`LIGHT`]
+/// words. Words that say who an order is for are excluded.
 #[must_use]
 pub fn beside(goal: &str, known: &BTreeSet<String>) -> Vec<String> {
     let known = widened(known);
@@ -208,14 +208,14 @@ pub fn beside(goal: &str, known: &BTreeSet<String>) -> Vec<String> {
     found
 }
 
-/// Whether `word` says more than [`LIGHT`] ones and units do.
+/// Whether `word` means more than a [`LIGHT`] word or a unit.
 #[must_use]
 pub fn says_much(word: &str) -> bool {
     let plain = |stem: &String| is_light(stem) || PLAIN_STEMS.contains(stem);
     !terms(word).iter().all(plain)
 }
 
-/// The words and figures of `goal` that `note` would have to say to answer it and does not.
+/// The words and numbers of `goal` that `note` would need in order to answer it, but lacks.
 #[must_use]
 pub fn not_noted(goal: &str, note: &str) -> Vec<String> {
     let lacking = |note: &str| -> Vec<String> {
@@ -234,7 +234,7 @@ pub fn not_noted(goal: &str, note: &str) -> Vec<String> {
     if !missing.is_empty() || WHOSE.is_match(goal) || !is_question(goal) {
         return missing;
     }
-    // "My sister's birthday" says nothing of mine.
+    // A note about "my sister's birthday" does not answer a question about "my birthday".
     let asked = stems(goal);
     let others = |owned: &Captures<'_>| {
         let part = |at| owned.get(at).map_or("", |part| part.as_str());
@@ -247,7 +247,7 @@ pub fn not_noted(goal: &str, note: &str) -> Vec<String> {
     lacking(&OWNED.replace_all(note, others))
 }
 
-/// Whether `known` (stems) speaks of anything that `goal` asks about or names.
+/// Whether `known` (stems) covers anything that `goal` asks about or names.
 #[must_use]
 pub fn touches(goal: &str, known: &BTreeSet<String>) -> bool {
     let known = widened(known);
@@ -256,7 +256,7 @@ pub fn touches(goal: &str, known: &BTreeSet<String>) -> bool {
         .any(|stem| !is_light(stem) && known.contains(stem))
 }
 
-/// The stems in a tool's result: its keys and its texts, of at most 2,000 values.
+/// The stems of the keys and strings in a tool's result. At most 2,000 values are visited.
 #[must_use]
 pub fn spoken_of(result: &Value) -> BTreeSet<String> {
     fn walk(value: &Value, left: &mut usize, out: &mut BTreeSet<String>) {

@@ -1,4 +1,4 @@
-//! What a plan is made from, and what it is.
+//! The planner's inputs and outputs.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,12 @@ use serde_json::Value;
 
 use super::condition::Condition;
 
-/// How well tools fit a goal by what it means: about 2 where they are for just that, about 0 where not at all.
+/// How well tools match a goal's meaning: about 2 for a perfect match, about 0 for none.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Fits {
-    /// By the tool's name.
+    /// The score of each tool, by name.
     pub tools: BTreeMap<String, f32>,
-    /// How much the goal is one to be answered in words.
+    /// The score for answering in words, without a tool.
     pub talk: f32,
     /// A tool and the parameters that a language model wrote for it.
     pub parameters: Option<(String, Value)>,
@@ -41,9 +41,9 @@ pub struct Knowledge<'a> {
     pub cases: &'a [KnownCase],
     /// (helpful, harmful) of a tool by name.
     pub tool_tally: &'a (dyn Fn(&str) -> (u64, u64) + Sync),
-    /// The twin remembers something, so that looking there first can help.
+    /// Whether the twin has any memories, so that searching them first can help.
     pub has_memories: bool,
-    /// How well the tools fit by meaning, where a model can tell. Otherwise words decide.
+    /// How well the tools match by meaning, if a model is available. Otherwise keyword matching decides.
     pub fits: Option<&'a Fits>,
 }
 
@@ -54,7 +54,7 @@ pub struct Drafted {
     pub plan: Plan,
     /// For each step of the plan, the call with its parameters as slots.
     pub templates: Vec<CaseStep>,
-    /// For each step, whether the answer may rest on it (a look into memory first may not).
+    /// For each step, whether the answer may be based on it. False for a preliminary memory search.
     pub answers: Vec<bool>,
     /// The condition in the goal.
     pub condition: Option<Condition>,
@@ -65,12 +65,12 @@ pub struct Drafted {
 /// How a plan came about.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum By {
-    /// By the words of the goal, or by a lesson: whether the results answer it is to be checked.
+    /// By the goal's keywords or by a lesson. The results must still be checked against the goal.
     #[default]
     Words,
     /// By what the goal means.
     Meaning,
-    /// By what it means, with a tool that acts: it waits for the user's word.
+    /// By what the goal means, with a tool that changes something. The call waits for the user's approval.
     MeaningHeld,
     /// The goal is to be answered in words, without tools.
     Talk,

@@ -1,4 +1,4 @@
-//! A plan by the words of a goal, where nothing was learned for it.
+//! Plans by a goal's keywords, when no learned case applies.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use super::{
     words_of_tool,
 };
 
-/// At most so many tools are tried for one goal.
+/// Maximum number of tools tried for one goal.
 const MAX_TOOLS: usize = 3;
 
 const HOW_TO_KEEP: &str = "to have something kept, say \"remember that \u{2026}\"";
@@ -43,8 +43,8 @@ pub(super) fn explore(
     }
 }
 
-/// The calls to try, the best first; why a tool was passed over goes to `missing`. An error says why
-/// the goal rules out what fits it.
+/// The calls to try, best first. Reasons for skipping a tool are added to `missing`. An error explains why the
+/// goal rules out the tool that matches it.
 fn candidates(
     goal: &str,
     ranked: Vec<(&ToolInfo, f64)>,
@@ -54,7 +54,7 @@ fn candidates(
     let mut against = None;
     let mut chosen: Vec<Candidate> = Vec::new();
     for (tool, score) in ranked {
-        // What cannot be called keeps nothing else from being tried.
+        // A tool that cannot be called does not set the score that other tools must reach.
         let best = chosen.first().map_or(0.0, |(.., best)| *best);
         if chosen.len() >= MAX_TOOLS || score < EXPLORE * best {
             break;
@@ -64,7 +64,7 @@ fn candidates(
             false => says(goal, &tool.name),
         };
         if how == Says::OnACondition && chosen.is_empty() {
-            // Whatever else could be done is not what the goal is about.
+            // Any other tool would miss the point of the goal.
             return Err(format!("`{}` was not called: {ON_A_CONDITION}", tool.name));
         }
         if how == Says::Against {
@@ -104,7 +104,7 @@ fn candidates(
     }
 }
 
-/// Where no tool fits: a look into memory, or the reason why nothing is done.
+/// Handles a goal that no tool matches: drafts a memory search, or records why nothing is done.
 fn draft_without_tools(
     goal: &str,
     slots: &Slots,
@@ -120,7 +120,7 @@ fn draft_without_tools(
         && knowledge.has_memories
         && let Some((template, parameters)) = look_back(goal, slots, knowledge)
     {
-        // No tool fits, but what the twin was told may.
+        // No tool matches, but the twin's memories may.
         drafted.plan.missing.clear();
         let why = "no tool fits: looking for it in memory".to_owned();
         drafted.push(template, parameters, why, 0.0, true);
@@ -132,7 +132,7 @@ fn draft_without_tools(
         } else if orders::may_keep(goal) {
             HOW_TO_KEEP.to_owned()
         } else {
-            // Words alone do not tell an order from small talk, and a model would say that it was done.
+            // Keywords cannot distinguish an order from small talk, and a model would claim it was done.
             if asks && !is_personal(goal) {
                 drafted.by = By::Talk;
             }
@@ -141,7 +141,7 @@ fn draft_without_tools(
     }
 }
 
-/// Drafts the `chosen` calls, after a look into memory where that may help.
+/// Drafts the `chosen` calls, preceded by a memory search if that may help.
 fn draft_calls(
     goal: &str,
     chosen: Vec<Candidate>,
@@ -174,7 +174,8 @@ fn draft_calls(
     }
 }
 
-/// Why `tool`, which acts, is not called for a goal that does not order it; `None` where nobody would expect it.
+/// Explains why `tool`, which changes something, is not called for a goal that does not order it. `None` if the
+/// user would not expect the call.
 fn why_not(goal: &str, tool: &ToolInfo) -> Option<String> {
     let name = &tool.name;
     let words: BTreeSet<String> = words_of_tool(tool).into_iter().collect();

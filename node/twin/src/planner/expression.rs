@@ -1,7 +1,7 @@
-//! The sum that a goal asks for. Pure.
+//! Extracts the arithmetic expression (a "sum") that a goal asks to calculate. Pure.
 //!
-//! Part of a sum has another result than the whole, and digits that stand together may be a date or the
-//! number of a phone: where it is not sure what is to be calculated, there is no expression.
+//! Part of an expression gives a different result than the whole, and a run of digits may be a date or a phone
+//! number. So if there is any doubt about what to calculate, no expression is returned.
 
 use std::{ops::Range, sync::LazyLock};
 
@@ -9,7 +9,7 @@ use regex::{Captures, Regex};
 
 use super::slots::pattern;
 
-/// `1,200`, with what stands before it.
+/// `1,200`, including the preceding character.
 static THOUSANDS: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?:^|[^\d.,])\d{1,3}(?:,\d{3})+\b"));
 /// `15% of 80`, `3/4 of 100`.
 static SHARE: LazyLock<Regex> = LazyLock::new(|| {
@@ -71,53 +71,53 @@ static WORD_OPERATORS: LazyLock<Vec<(Regex, &'static str)>> = LazyLock::new(|| {
     .map(|(from, to)| (pattern(from), to))
     .collect()
 });
-/// What follows a sum that ends in a percentage, with what such a part is called.
+/// The percent sign that follows an expression, with an optional label such as "tax" or "tip".
 static PERCENT: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^\s*(?:%|percent\b)(?:\s+(?:(?:sales\s+)?tax|vat|tip|service|interest|discount)\b)?",
     )
 });
 static FIGURE: LazyLock<Regex> = LazyLock::new(|| pattern(r"\d+(?:\.\d+)?"));
-/// Dates, numbers of phones and versions, and figures with nothing between them.
+/// Text that is not arithmetic: dates, phone numbers, versions, and numbers with no operator between them.
 static NO_SUM: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"\b(?:19|20)\d\d[-/]\d{1,2}[-/]\d{1,2}\b|\b\d{1,2}[-/]\d{1,2}[-/](?:\d{4}|\d{2})\b|(?:^|[^\d.])0\d|\d\.\d+\.\d|[\d).]\s+[\d(.]",
     )
 });
-/// `555-1234`, `24/7`: a sum only where one is asked for.
+/// `555-1234`, `24/7`: arithmetic only if the goal explicitly asks to calculate it.
 static JOINED: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\(*\d+(?:[-/]\d+)+\)*$"));
-/// Asks for the sum that stands at the `#`.
+/// A request to calculate the expression, which has been replaced by `#`.
 static ASKED: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r#"(?i)\b(?:what(?:['’]?s|\s+is|\s+does)|how\s+much\s+is|calculate|compute|evaluate|solve|work\s+out|result\s+of|value\s+of)[\s:"“]+#"#,
     )
 });
-/// Asks for a sum, by its first words.
+/// The start of a goal that asks for a calculation.
 static BEGINS: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^\s*(?:(?:and|please|so|ok|hey|then|(?:can|could|would)\s+you|tell\s+me)[\s,]+)*(?:(?:what(?:['’]?s|\s+is|\s+are|\s+does)|how\s+much\s+(?:is|are)|calculate|compute|evaluate|solve|work\s+out|add(?:\s+up)?|subtract|multiply|divide|(?:what(?:['’]?s|\s+is)\s+)?(?:the\s+)?(?:sum|total|average|mean|product|difference|result)\s+(?:of|between))[\s:]+)?[-(.]?\d",
     )
 });
-/// Goes on with the sum that stands at the `#`, or does something else with it.
+/// Text that continues or modifies the expression, which has been replaced by `#`.
 static GOES_ON: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)[\p{L}\d]#|#[\p{L}\d]|[-/]\s*#|#\s*[-/]|[%×÷−√^*+]|\b(?:plus|minus|times|divided|multiplied|squared|cubed|power|root|percent|half|double|twice|hundred|thousand|million|billion|dozen|average|mean|median|factorial|rounded|binary|hexadecimal)\b",
     )
 });
-/// `the square of #`: another thing than the sum.
+/// `the square of #`: asks for something other than the expression's value.
 static OF_IT: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?i)(\p{L}+)\s+of\s+(?:the\s+)?#"));
 const SAME_AS_IT: [&str; 5] = ["result", "value", "answer", "sum", "total"];
-/// What may follow a sum up to the end of its sentence: all else may say what is to be done with it.
+/// What may follow an expression up to the end of the sentence. Anything else might change the calculation.
 static ENDS: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r#"(?i)^["”)]?(?:[\s,=:]|\b(?:and|then|please|tell|give|show|say|let|me|us|know|the|result|answer|value|total|altogether|in\s+total|comes?|to|makes?|equals?|equal|is|now|again|exactly|for|euros?|dollars?|pounds?|cents?)\b|[€$£])*(?:[.?!;\n]|$)"#,
     )
 });
-/// How often words are read as operators: of "2 plus 3 plus 4" one reading takes the first alone.
+/// Maximum passes that replace words with operators. In "2 plus 3 plus 4", one pass replaces only the first.
 const MOST_READINGS: usize = 8;
 
-/// The one expression in `goal`, as the calculator takes it; `None` where there are several, and where
-/// something is left over that may belong to it.
+/// The single expression in `goal`, in the calculator's syntax. `None` if there are several, or if leftover text
+/// may belong to it.
 pub(super) fn expression(goal: &str) -> Option<String> {
     let text = in_signs(goal);
     let found = sums(&text);
@@ -144,17 +144,17 @@ pub(super) fn expression(goal: &str) -> Option<String> {
     (!left_over && !of_it && !other).then_some(sum)
 }
 
-/// Whether `goal` asks for a sum of which it is not sure what is to be calculated.
+/// Whether `goal` asks for a calculation whose expression is ambiguous.
 pub(super) fn is_unclear(goal: &str) -> bool {
     BEGINS.is_match(goal) && expression(goal).is_none() && !sums(&in_signs(goal)).is_empty()
 }
 
-/// Whether `text` is the order of a sum and no more.
+/// Whether `text` only asks for a calculation.
 pub(super) fn is_sum(text: &str) -> bool {
     BEGINS.is_match(text) && expression(text).is_some()
 }
 
-/// `goal` with the words between figures as signs.
+/// `goal` with operator words ("plus", "times") replaced by symbols.
 fn in_signs(goal: &str) -> String {
     let plain = |found: &Captures<'_>| found.get(0).map_or("", |all| all.as_str()).replace(',', "");
     let mut text = THOUSANDS.replace_all(goal, plain).into_owned();
@@ -170,7 +170,7 @@ fn in_signs(goal: &str) -> String {
     text
 }
 
-/// Everything in `text` that can be calculated, and where it stands.
+/// Every expression in `text`, with its byte range.
 fn sums(text: &str) -> Vec<(Range<usize>, String)> {
     let mut found: Vec<(Range<usize>, String)> = Vec::new();
     let group = |all: &Captures<'_>, at| all.get(at).map_or("", |one| one.as_str()).to_owned();
@@ -240,7 +240,7 @@ fn sums(text: &str) -> Vec<(Range<usize>, String)> {
     found
 }
 
-/// Seconds of a unit of time.
+/// The length of a time unit, in seconds.
 fn seconds(unit: &str) -> u32 {
     match unit.to_lowercase().as_str() {
         "minute" => 60,
@@ -251,7 +251,7 @@ fn seconds(unit: &str) -> u32 {
     }
 }
 
-/// `sum`, the last figure of which is a percentage: of "80 - 20%" people mean 20 % of the 80.
+/// Rewrites `sum`, whose last number is a percentage. In "80 - 20%", people mean 20 % of the 80.
 fn with_percent(sum: &str) -> Option<String> {
     let at = sum.rfind(['+', '-', '−', '*', '/', '×', '÷', '^', '(', ')'])?;
     let (left, last) = (sum.get(..at)?.trim(), sum.get(at..)?);

@@ -38,13 +38,13 @@ pub fn choose(
     lacks.map_or(Ok(chosen), Err)
 }
 
-/// Where each parameter is filled from, as far as the goal tells, and the first required one that has no source.
+/// The source of each parameter that the goal can fill, and the first required parameter that has no source.
 fn sources(
     tool: &ToolInfo,
     slots: &Slots,
     goal: &str,
 ) -> (BTreeMap<String, Fill>, Option<NoSource>) {
-    // "Greet Ada": what follows the tool's own verb is what it is to be done with.
+    // "Greet Ada": the words after the tool's own verb are its argument.
     let verb = |text: &str| terms(text).into_iter().next();
     let order = POLITE.replace(goal, "");
     let ordered = verb(&tool.name).is_some()
@@ -54,7 +54,7 @@ fn sources(
     for (name, property) in properties.into_iter().flatten() {
         let is_required = is_required(tool, name);
         if let Some(mut fill) = source_for(name, property, slots, goal, is_required, ordered) {
-            // What is quoted in passing is not all that is to be kept, nor is what follows the first word.
+            // Remember the whole text, not just an incidental quote or the words after the first one.
             let part = fill == Fill::Slot("quoted".to_owned()) && slots.quotes_in_passing()
                 || fill == Fill::Slot("after".to_owned()) && orders::note(goal).is_some()
                 || fill == Fill::Slot("rest".to_owned());
@@ -74,8 +74,8 @@ fn sources(
     (chosen, lacks)
 }
 
-/// How much of what a goal holds speaks against `tool`: an address, document or signature that the tool has no
-/// place for, and one that it needs and the goal lacks.
+/// Counts the mismatches between a goal and `tool`: each address, document or signature in the goal that the tool
+/// has no parameter for, plus one if the tool needs such a value and the goal lacks it.
 pub(crate) fn misfits(tool: &ToolInfo, slots: &Slots, goal: &str) -> usize {
     let (chosen, lacks) = sources(tool, slots, goal);
     let is_unused = |slot: &&str| {
@@ -84,7 +84,7 @@ pub(crate) fn misfits(tool: &ToolInfo, slots: &Slots, goal: &str) -> usize {
                 .values()
                 .any(|fill| *fill == Fill::Slot((*slot).to_owned()))
     };
-    // A sum or a figure may be said in words.
+    // Expressions and numbers do not count as missing: they may be written in words.
     let is_literal = |lacks: &NoSource| {
         ["did", "signature", "url"]
             .iter()
@@ -102,7 +102,7 @@ pub(super) fn is_required(tool: &ToolInfo, name: &str) -> bool {
     required.is_some_and(|names| names.iter().any(|one| one == name))
 }
 
-/// Slots that hold just what a parameter of their kind takes, and not merely something like it.
+/// Slots whose value is exactly what a parameter of that kind takes, not a guess.
 const EXACT: [&str; 9] = [
     "expression",
     "json",
@@ -114,29 +114,29 @@ const EXACT: [&str; 9] = [
     "code",
     "place",
 ];
-/// Slots that hold a text, which is what is meant where one is needed.
+/// Slots that hold free text, for parameters that need a text.
 pub(super) const TEXTS: [&str; 2] = ["quoted", "after"];
 
-/// What a goal tells of a call without doubt.
+/// The parts of a call that a goal states unambiguously.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Told {
-    /// The parameters it tells.
+    /// The parameters that the goal states.
     pub parameters: Map<String, Value>,
-    /// The same with words for what means nothing to a model, as [`in_words`] has them.
+    /// The same parameters, with placeholders for values that mean nothing to a model, as in [`in_words`].
     pub shown: Map<String, Value>,
     /// The slots they came from.
     pub slots: BTreeSet<String>,
-    /// Nothing is left to tell.
+    /// Whether the goal states every needed parameter.
     pub is_all: bool,
 }
 
-/// Whether a text that follows something goes on with something else: "… that I am ill, and one to Ada".
+/// Whether a trailing text continues with another request: "… that I am ill, and one to Ada".
 fn goes_on(text: &Value) -> bool {
     let text = text.as_str().unwrap_or_default();
     text.contains(" and ") || text.contains(" then ")
 }
 
-/// What `goal` tells of a call of `tool` without doubt. A model has to find the rest.
+/// The parameters of `tool` that `goal` states unambiguously. A model has to find the rest.
 #[must_use]
 pub fn told(tool: &ToolInfo, slots: &Slots, goal: &str) -> Told {
     let (chosen, _) = sources(tool, slots, goal);
@@ -169,7 +169,7 @@ pub fn told(tool: &ToolInfo, slots: &Slots, goal: &str) -> Told {
     }
     let properties = told_by_user(tool);
     let mut left = properties.iter();
-    // Whoever wants it otherwise than usual says so in words.
+    // Optional parameters can be left out: a user who wants a non-default value says so.
     let needed = |name: &String, property: &Value| {
         let is_text = property.get("type").is_some_and(|kind| kind == "string");
         let is_open = property.get("enum").is_none() && property.get("default").is_none();
@@ -180,7 +180,7 @@ pub fn told(tool: &ToolInfo, slots: &Slots, goal: &str) -> Told {
     told
 }
 
-/// The parameters that a goal may tell, with their schemas: the node knows its twin itself.
+/// The parameters that a goal may supply, with their schemas. The node fills in the twin's own identity.
 #[must_use]
 pub fn told_by_user(tool: &ToolInfo) -> Map<String, Value> {
     let properties = tool.parameters.get("properties").and_then(Value::as_object);
@@ -193,7 +193,7 @@ fn is_twin_id(name: &str) -> bool {
     name == "twin_id" || name.ends_with("_twin_id")
 }
 
-/// Whether a parameter takes the DID of the twin that calls: none needs to tell its own.
+/// Whether a parameter takes the DID of the calling twin, which the goal need not state.
 fn is_own_did(tool: &ToolInfo, parameter: &str) -> bool {
     tool.name == "didcomm_get_inbox" && parameter == "did"
 }
@@ -353,7 +353,7 @@ pub fn abstracted(tool: &ToolInfo, parameters: &Value, slots: &Slots) -> Option<
     })
 }
 
-/// Equal but for white space.
+/// Whether two values are equal, ignoring whitespace.
 fn same(slot: &Value, value: &Value) -> bool {
     let bare = |text: &str| {
         text.chars()

@@ -1,4 +1,4 @@
-//! Chooses a tool by what a goal means. Pure: how well the tools fit was found out before.
+//! Chooses a tool by what a goal means. Pure: the tools' scores are computed beforehand.
 
 use pagi_playbook::CaseStep;
 use serde_json::{Value, json};
@@ -15,13 +15,13 @@ use super::{
 
 use crate::lexical::terms;
 
-/// A tool that fits less is for something else.
+/// The minimum score at which a tool counts as a match.
 const FITS: f32 = 0.6;
 
-/// The tool that fits best, if any does better than an answer in words, and how well.
+/// The best-matching tool and its score, if it scores at least as well as answering in words.
 #[must_use]
 pub fn best<'a>(goal: &str, fits: &Fits, tools: &'a [ToolInfo]) -> Option<(&'a ToolInfo, f32)> {
-    // Whoever asks wants to know something, not to have something done; but "can you" and the like order it.
+    // A question asks for information, not for an action. But "can you …" and the like are orders.
     let order = goal.split(": ").next().unwrap_or(goal).to_lowercase();
     let polite = ["can ", "could ", "will ", "would "];
     let wants = |start: &&str| order.trim_start().starts_with(start);
@@ -32,7 +32,8 @@ pub fn best<'a>(goal: &str, fits: &Fits, tools: &'a [ToolInfo]) -> Option<(&'a T
             .any(wants),
     };
     let score = |tool: &ToolInfo| fits.tools.get(&tool.name).copied().unwrap_or_default();
-    // What only reads does not do what changes something, unless it says so: "restart", but not "add up".
+    // A read-only tool matches a verb of change only if the tool mentions that verb. This rules out "restart", but
+    // not "add up".
     let change = orders::change(goal).map(|verb| terms(&verb));
     let does = |tool: &&ToolInfo| {
         let verb = change.as_ref().filter(|_| tool.read_only);
@@ -106,7 +107,8 @@ pub(super) fn choose_by_meaning(
     drafted.push(step, parameters, why.to_owned(), score.into(), true);
 }
 
-/// A look into the notes for a question about the user that no tool seems to be for. A model would make its answer up.
+/// Drafts a search of the notes for a question about the user that no tool matches. A model would invent an
+/// answer.
 #[must_use]
 pub fn look_first(goal: &str, knowledge: &Knowledge<'_>) -> Option<Drafted> {
     let lower = goal.to_lowercase();

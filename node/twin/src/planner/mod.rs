@@ -46,21 +46,21 @@ pub use self::{
     ranking::{parameter_words, taught},
 };
 
-/// A case is followed from this similarity on.
+/// The minimum similarity at which a learned case is followed.
 const FOLLOW: f64 = 0.7;
-/// What a word weighs that neither a case nor a tool knows: it is probably beside the point.
+/// The weight of a word that appears in no case and no tool. Such a word is probably irrelevant.
 const UNKNOWN_WEIGHT: f64 = 0.6;
-/// A case lends its words to its tools from this similarity on.
+/// The minimum similarity at which a case's words count towards ranking its tools.
 const SUGGEST: f64 = 0.2;
-/// A tool is a candidate from this part of the goal's weight on.
+/// The minimum fraction of the goal's word weight that a tool must cover to be a candidate.
 const COVERAGE: f64 = 0.3;
-/// Further tools are tried if they score this part of the best.
+/// Further tools are tried if they reach this fraction of the best score.
 const EXPLORE: f64 = 0.5;
-/// The tool that looks into the twin's memory.
+/// The tool that searches the twin's memory.
 pub(crate) const RECALL: &str = "recall";
-/// The tool that keeps a text.
+/// The tool that stores a text in the twin's memory.
 pub(crate) const REMEMBER: &str = "remember";
-/// As many notes are looked for where all are asked for.
+/// Maximum number of notes recalled when a goal asks for all of them.
 const MOST_NOTES: u32 = 50;
 /// Verbs that many tools share: one of them in common says little.
 const VERBS: &str = "list show find search read write get fetch look check count create make send \
@@ -108,7 +108,7 @@ pub fn plan_whole(goal: &str, knowledge: &Knowledge<'_>) -> Plan {
     whole
 }
 
-/// Plans `goal`, which is one thing.
+/// Plans a `goal` that has a single part.
 #[must_use]
 pub fn plan(goal: &str, knowledge: &Knowledge<'_>) -> Drafted {
     let mut drafted = Drafted::of(goal);
@@ -120,7 +120,7 @@ pub fn plan(goal: &str, knowledge: &Knowledge<'_>) -> Drafted {
         meant::choose_by_meaning(goal, fits, &slots, knowledge, &mut drafted);
         return drafted;
     }
-    // Quoted texts, addresses and the like are the matter of a goal, not its kind.
+    // Quoted texts, addresses and the like are a goal's data. They do not say what kind of goal it is.
     let query = term_set(&without_literals(goal));
     let vocabulary = vocabulary(knowledge);
     let able = able(goal, &slots, knowledge.tools);
@@ -132,7 +132,7 @@ pub fn plan(goal: &str, knowledge: &Knowledge<'_>) -> Drafted {
     drafted
 }
 
-/// Whether `goal` tells something, and neither asks nor orders.
+/// Whether `goal` is a statement, not a question or an order.
 #[must_use]
 pub fn states(goal: &str) -> bool {
     orders::states(goal)
@@ -162,20 +162,20 @@ pub fn only_tells(text: &str) -> bool {
         && lower.split_whitespace().skip(1).any(has_verb)
 }
 
-/// Whether a goal can be planned by its form or by a lesson alone, so that what it means need not be found out.
+/// Whether a goal can be planned from its form or a lesson alone, so that its embedding is not needed.
 #[must_use]
 pub fn is_known(goal: &str, knowledge: &Knowledge<'_>) -> bool {
     by_what_is_known(goal, &Slots::parse(goal), knowledge, &mut Drafted::of(goal))
 }
 
-/// Drafts a plan by the goal's form or by a lesson, and says whether it could.
+/// Drafts a plan from the goal's form or a lesson. Returns whether it could.
 fn by_what_is_known(
     goal: &str,
     slots: &Slots,
     knowledge: &Knowledge<'_>,
     drafted: &mut Drafted,
 ) -> bool {
-    // A note with an address was published, and is no memory.
+    // A note with a URL is a published post, not a memory.
     if parts::asks_to_forget(goal) && slots.first("url").is_none() {
         drafted.plan.missing.push(CANNOT_FORGET.to_owned());
         return true;
@@ -201,7 +201,7 @@ fn by_what_is_known(
     }
     let vocabulary = vocabulary(knowledge);
     let able = able(goal, slots, knowledge.tools);
-    // A name is the matter of a goal: a lesson never holds one.
+    // Names are a goal's data: a lesson never contains one.
     let kind = kind(goal, &vocabulary);
     let best = best_case(goal, &kind, knowledge, &vocabulary, slots, &able);
     let Some((known, similarity)) = best else {
@@ -247,7 +247,7 @@ fn handed_over(goal: &str, slots: &Slots, tools: &[ToolInfo]) -> Option<CaseStep
     };
     let mut parameters = choose(tool, slots, head).ok()?;
     let before = parameters.insert(needed.clone(), Fill::Slot(slot.to_owned()));
-    // An address or a path is no text: it is found as what it is.
+    // A URL or a path is not free text: it is filled from its own slot.
     let takes_text = tool.parameters["properties"][needed]["type"] == "string"
         && matches!(before, Some(Fill::Slot(slot)) if filling::TEXTS.contains(&slot.as_str()));
     takes_text.then_some(CaseStep {
@@ -256,8 +256,8 @@ fn handed_over(goal: &str, slots: &Slots, tools: &[ToolInfo]) -> Option<CaseStep
     })
 }
 
-/// The call for a goal that tells a text to keep or asks for what was kept: it is what it is, whatever was
-/// learned. `None` for any other goal, and where the twin keeps nothing.
+/// The call for a goal that stores a note or asks for notes. It takes priority over anything learned. `None` for
+/// any other goal, or if the twin lacks the memory tool.
 fn of_notes(goal: &str, slots: &Slots, knowledge: &Knowledge<'_>) -> Option<CaseStep> {
     let named = |tool: &ToolInfo| tool.name.contains('_') && goal.contains(&tool.name);
     let name = if knowledge.tools.iter().any(named) {
@@ -280,15 +280,15 @@ fn of_notes(goal: &str, slots: &Slots, knowledge: &Knowledge<'_>) -> Option<Case
     })
 }
 
-/// The tools that may do what `goal` is by its form: a whole sum is for those that calculate, a change for
-/// those that act or say that they do it, a text to keep for those that act.
+/// The tools that are eligible for `goal`, judging by its form. A complete expression needs a calculator. A change
+/// needs a tool that changes things or mentions the verb. A text to store needs a tool that changes things.
 fn able<'a>(goal: &str, slots: &Slots, tools: &'a [ToolInfo]) -> BTreeSet<&'a str> {
     let sums = |tool: &&ToolInfo| tool.read_only && takes(tool, "expression");
     let (verb, keeps) = (orders::change(goal), orders::is_to_keep(goal));
     let does = |tool: &&ToolInfo| match &verb {
         _ if tool.name == REMEMBER => orders::note(goal).is_some(),
         _ if !tool.read_only => true,
-        // "Free" tells of a machine how it is.
+        // In a read-only tool's description, "free" is a state (free memory), not the verb.
         Some(verb) => {
             let said = words_of_tool(tool);
             verb != "free" && terms(verb).iter().any(|term| said.contains(term))
@@ -306,8 +306,8 @@ const CANNOT_FORGET: &str = "a goal does not erase memories, but the page Memory
     what is kept, and a goal that begins with \"Don't remember\" is not kept at all";
 const NOTHING_KEPT: &str = "nothing was kept of this goal, as it asks; there is nothing else to do";
 
-/// How alike a goal and a case are, 0 to 1: shared words over joint words, where a word that neither
-/// cases nor tools know weighs less.
+/// The similarity of a goal and a case, 0 to 1: weighted intersection over union of their words. A word that
+/// appears in no case and no tool weighs less.
 fn similarity(query: &BTreeSet<String>, case: &Case, known: &BTreeSet<String>) -> f64 {
     let terms: BTreeSet<String> = case.terms.iter().cloned().collect();
     let weigh = |term: &String| {
@@ -343,8 +343,8 @@ pub fn tool_words(tools: &[ToolInfo]) -> BTreeSet<String> {
     tools.iter().flat_map(of).collect()
 }
 
-/// A word for each stem that a lesson may hold, for a person to read: from the built-in lists and the
-/// tools, never from a goal.
+/// A readable word for each stem that a lesson may contain. The words come from the built-in lists and the tools,
+/// never from a goal.
 #[must_use]
 pub fn spoken_words<'a>(
     texts: impl IntoIterator<Item = &'a str>,
@@ -353,7 +353,7 @@ pub fn spoken_words<'a>(
     crate::lexical::spoken(built_in.chain(texts))
 }
 
-/// Which of the tools that the twin may not call yet would be tried for `goal` if it might: its name.
+/// The name of a `withheld` tool (one the twin may not call yet) that would be tried for `goal` if allowed.
 #[must_use]
 pub fn withheld<'a>(
     goal: &str,
@@ -383,7 +383,7 @@ pub fn withheld<'a>(
         .next()
 }
 
-/// The words that every node of the swarm has anyway: of the tools and of the playbook.
+/// The words that every node of the swarm already knows: those of the tools and of the playbook.
 #[must_use]
 pub fn known_words(tools: &[ToolInfo], playbook: &State) -> BTreeSet<String> {
     let mut words: BTreeSet<String> = tools.iter().flat_map(words_of_tool).collect();
@@ -409,7 +409,7 @@ fn vocabulary(knowledge: &Knowledge<'_>) -> BTreeSet<String> {
     words
 }
 
-/// Whether `goal` asks rather than tells; "could you …" tells.
+/// Whether `goal` is a question. "Could you …" counts as an order.
 #[must_use]
 pub fn is_question(goal: &str) -> bool {
     let lower = goal.trim().to_lowercase();
@@ -432,13 +432,13 @@ fn best_case<'a>(
     slots: &Slots,
     able: &BTreeSet<&str>,
 ) -> Option<(&'a KnownCase, f64)> {
-    // A lesson comes from strangers: it may make a twin read on its own, but never act, and never
-    // hand the goal's own words to anything that was not asked for by name.
+    // A lesson comes from strangers. It may trigger read-only tools, but must never trigger a change, nor pass the
+    // goal's words to a tool that the goal did not ask for by name.
     let may_run = |step: &CaseStep| {
         let mut tools = knowledge.tools.iter();
         let tool = tools.find(|tool| tool.name == step.tool);
         tool.is_some_and(|tool| {
-            // A lesson for "What time is it?" is none for "What time is it in Tokyo?".
+            // A lesson for "What time is it?" does not apply to "What time is it in Tokyo?".
             let told = choose(tool, slots, goal).unwrap_or_default();
             told.keys().all(|name| step.parameters.contains_key(name))
                 && (tool.read_only || says(goal, &tool.name) == Says::Ordered)
@@ -466,13 +466,13 @@ fn best_case<'a>(
         })
 }
 
-/// Whether a case looks into memory or writes to it: others were told other things.
+/// Whether a case reads or writes memory. Such a case does not transfer, as each twin has different memories.
 fn of_memory(case: &Case) -> bool {
     let mut steps = case.steps.iter();
     steps.any(|step| [RECALL, REMEMBER].contains(&step.tool.as_str()))
 }
 
-/// A look into memory for what the goal is about.
+/// A `recall` call that searches memory for the goal's subject.
 fn look_back(goal: &str, slots: &Slots, knowledge: &Knowledge<'_>) -> Option<(CaseStep, Value)> {
     let tool = knowledge.tools.iter().find(|tool| tool.name == RECALL)?;
     let step = CaseStep {

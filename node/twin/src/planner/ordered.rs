@@ -1,7 +1,7 @@
-//! Whether a goal orders an act or only speaks of it. Pure.
+//! Whether a goal orders an action or only mentions it. Pure.
 //!
-//! Without a model nothing is changed on a guess: a tool that acts runs only where the goal begins with the
-//! tool's verb and names its thing, under no condition and with no word against it.
+//! Without a model, nothing is changed on a guess. A tool that changes something runs only if the goal begins with
+//! the tool's verb, names its object, and has no condition or negation.
 
 use std::{collections::BTreeSet, sync::LazyLock};
 
@@ -15,20 +15,20 @@ use super::{
 };
 use crate::lexical::{split_identifier, terms};
 
-/// How a goal speaks of what a tool does.
+/// How a goal relates to a tool's action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Says {
-    /// It orders it.
+    /// The goal orders the action.
     Ordered,
-    /// It orders it for a case that may not be given, or for later.
+    /// The goal orders the action conditionally, or for later.
     OnACondition,
-    /// It is against it.
+    /// The goal forbids the action.
     Against,
-    /// It does not order it.
+    /// The goal does not order the action.
     NotOrdered,
 }
 
-/// What may stand before an order.
+/// Filler words that may precede an order.
 static LEAD: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^\s*(?:(?:please|kindly|ok|okay|hey|now|then|also|and|so|just|(?:can|could|would|will)\s+you|i(?:\s+(?:want|need|would\s+like)|['’]d\s+like)\s+you\s+to)[\s,]+)*",
@@ -53,10 +53,10 @@ static LATER: LazyLock<Regex> = LazyLock::new(|| {
         r"(?i)\b(?:tomorrow|tonight|later|(?:mon|tues|wednes|thurs|fri|satur|sun)days?|hourly|daily|nightly|weekly|(?:in|after|next|every|each)\s+(?:[\w.]+\s+){0,3}\d*(?:sec(?:ond)?|min(?:ute)?|hour|hr|h|day|week|month|year|while|morning|evening)s?|(?:on|next|every|this)\s+(?:\w+day|morning|afternoon|evening|weekend)|at\s+(?:\d{1,2}(?:\s*[ap]m)?|noon|midnight))\b",
     )
 });
-/// After this comes the text to send or to write.
+/// Words that introduce the text to send or to write.
 static CONTENT: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?i)\s(?:saying|that\s+(?:i|we|the|it|my|our|he|she|they))\b"));
-/// What follows may depend on a part with these.
+/// Words in one part of a goal that may make the following parts conditional.
 static GATES: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?i)\b(?:only|whether)\b"));
 static REPLY: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
@@ -64,7 +64,7 @@ static REPLY: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-/// Whether `text` has a word against something, or names a later time.
+/// Whether `text` has a negation, or names a later time.
 pub(super) fn is_hedged(text: &str) -> bool {
     AGAINST.is_match(text) || LATER.is_match(text)
 }
@@ -79,7 +79,7 @@ pub fn orders_reply(goal: &str) -> bool {
 /// Words that change nothing about an order.
 const FILLERS: &str = "a an the this my me to for by with of about please now tool text private";
 
-/// Whether `goal` is the user's word for exactly this call.
+/// Whether `goal` counts as the user's approval of exactly this call.
 ///
 /// No list knows every way to say "later" or "only if", so every word of the order has to be accounted for.
 #[must_use]
@@ -104,7 +104,7 @@ pub fn orders_call(goal: &str, tool: &str, parameters: &Value) -> bool {
         .all(|(other, part)| part.undone.is_none() && (other == at || stands_alone(part)))
 }
 
-/// Whether `order` has only the tool's name, its arguments, and a text that is marked as such.
+/// Whether `order` contains only the tool's name, its arguments, and a clearly introduced message text.
 fn says_no_more(order: &str, tool: &str, parameters: &Value) -> bool {
     let words = |text: &str| -> Vec<String> {
         text.split(|c: char| !c.is_alphanumeric())
@@ -131,7 +131,7 @@ fn says_no_more(order: &str, tool: &str, parameters: &Value) -> bool {
         {
             known.extend(words(&text));
         }
-        // The goal has the twin's name in its place.
+        // The goal may name the twin instead of giving its DID.
         names += usize::from(text.starts_with("did:") && !order.contains(&text));
     }
     let bare = without_literals(order.split(": ").next().unwrap_or_default());
@@ -151,13 +151,13 @@ fn says_no_more(order: &str, tool: &str, parameters: &Value) -> bool {
             <= names
 }
 
-/// How `goal` speaks of what the tool named `tool` does.
+/// How `goal` relates to the action of the tool named `tool`.
 pub(super) fn says(goal: &str, tool: &str) -> Says {
     let bare = without_literals(goal);
     // After a colon comes the text to send or to write.
     let order = bare.split(':').next().unwrap_or_default();
     let order = LEAD.replace(order, "");
-    // A server's name is no verb, and its tools often differ in one word only.
+    // The server prefix is not a verb, and one server's tools often differ in a single word.
     let (tool, enough) = match tool.split_once("__") {
         Some((_, own)) if !goal.contains(tool) => (own, usize::MAX),
         _ => (tool, 2),
@@ -192,7 +192,7 @@ pub(super) fn says(goal: &str, tool: &str) -> Says {
     }
 }
 
-/// Whether `word` is one of the words of `tool`'s name and no longer than there: "send", but not "sending".
+/// Whether `word` is the base form of a word in `tool`'s name: "send", but not "sending".
 fn is_base_form(word: &str, tool: &str) -> bool {
     let stems = terms(word);
     let parts = tool.split(|c: char| !c.is_alphanumeric());

@@ -1,5 +1,4 @@
-//! What a goal tells or orders, by the form of its words: a text to keep, a look at what was kept, a
-//! change of something. Pure.
+//! Classifies a goal by its wording: storing a note, asking for notes, or ordering a change. Pure.
 
 use std::{collections::BTreeSet, ops::Range, sync::LazyLock};
 
@@ -12,46 +11,46 @@ use super::{
 };
 use crate::lexical::terms;
 
-/// An order to keep the text that follows.
+/// An order to remember the text that follows.
 static KEEP: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?is)^\s*(?:(?:please|kindly|also|and|so|then|ok|okay|hey|(?:can|could|would|will)\s+you|always|you\s+(?:must|should))[\s,]+)*(?:(?P<plain>remember|memori[sz]e|(?:keep|bear)\s+(?:this\s+|that\s+)?in\s+mind|(?:do\s+not|don['’]?t|never)\s+(?:let\s+me\s+)?forget|note\s+to\s+self|(?:note|write|jot)\s+down)(?:\s+(?:this|the\s+following)\s*:|\s*[:,]|\s+that\b)?|(?:make|take|save|add|keep|write|leave|create|store)\s+(?:me\s+)?(?:an?\s+)?(?:(?:new|quick|short)\s+)?(?:note|memo)(?:\s*:|\s+(?:that|of|saying|to\s+self)\b:?)|(?:add|save|put|write)\s+(?:this\s+)?(?:to|in|into)\s+(?:my|your)\s+notes(?:\s*:|\s+that\b)|(?:note|save|store|keep|record)(?:\s+(?:this|the\s+following)(?:\s+for\s+later)?)?(?:\s*:|\s+that\b))\s+(?P<text>\S.*)$",
     )
 });
-/// An order to keep the text before it, at the end of a goal.
+/// An order at the end of a goal to remember the preceding text.
 static KEPT: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)(?:\s*[,;:.!–—-]+\s*|\s+(?:and|so|but|please)\s+)(?:(?:and|so|but|please|also|you\s+(?:must|should))[\s,]+)*(?:remember|(?:remember|memori[sz]e|note|save|store|keep|(?:do\s+not|don['’]?t|never)\s+forget)\s+(?:that|this|it)|(?:write|note|jot)\s+(?:that|this|it)\s+down|(?:keep|bear)\s+(?:that|this|it)\s+in\s+mind|(?:make|take)\s+a\s+note(?:\s+of\s+(?:that|this|it))?)(?:\s+(?:for\s+(?:me|later)|down|please))*[\s.!]*$",
     )
 });
-/// Begins what is to be kept later, or in some case, and so cannot be kept now.
+/// The start of a goal that asks to remember something later or conditionally, so nothing can be stored now.
 static LATER: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^\s*(?:if|unless|once|when|after|as\s+soon\s+as|later|tomorrow|tonight|next\s+\w+)\b[^:]*,",
     )
 });
-/// Such an order has no more bytes than this.
+/// Maximum length of a trailing order to remember, in bytes.
 const LONGEST_ORDER: usize = 160;
-/// What an order to keep is followed by where it means what was said, or is found, elsewhere.
+/// Text after "remember" that only refers to something said or found elsewhere, such as "that" or "what …".
 static ELSEWHERE: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^(?:(?:that|this|it|them|in\s+mind)$|(?:what|how|where|when|which|who|whether)\b)",
     )
 });
-/// Speaks of what the twin was told to keep.
+/// A reference to the twin's notes.
 static OF_NOTES: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)\bi\s+(?:ever\s+)?(?:tell|told|ask(?:ed)?)\s+you\b|\byou\s+(?:(?:still|do|have|did)\s+)?(?:remember(?:ed)?|noted?|memori[sz]ed?|kept)\b|\b(?:my|your|all|the|any|many|which|what)\s+(?:notes?|memories)\b",
     )
 });
-/// Orders to be told something.
+/// A request for information, such as "tell me" or "look up".
 static TO_ME: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r"(?i)^\s*(?:(?:tell|give|show|remind)\s+me|find|look\s+up|search)\b")
 });
-/// Words of a question about notes that say nothing of what is in them.
+/// Words in a question about notes that say nothing about the notes' content.
 const OF_ANY: &str = "list everything note notes memory memories remember remembered recall told know \
     known noted keep kept far ever still ask asked many";
-/// Verbs that only ask to be told, or worked out, something.
+/// Verbs that only ask for information or a calculation.
 const TELLING: &str = "analyse analyze ask calculate check compare compute consult convert count \
     describe determine display divide estimate evaluate examine explain fetch figure find get give \
     identify inspect list look measure monitor multiply name print query read recall remember remind \
@@ -61,25 +60,25 @@ const TELLING: &str = "analyse analyze ask calculate check compare compute consu
 const CHANGING: &str = "cancel close decrease defragment delete disable enable ensure erase increase \
     install keep kill optimise optimize pause quit reboot reduce remove rename restart resume shutdown \
     start stop terminate uninstall upgrade wipe";
-/// What follows a verb that orders something, and hardly ever a noun.
+/// Words that typically follow an imperative verb, and rarely a noun.
 const AFTER_VERBS: &str = "a an the this that these those my your our his her its their it them all some \
     every everything up down off on out so";
-/// Verbs of orders that go to somebody.
+/// Verbs of orders that address a person.
 const TO_SOMEBODY: [&str; 6] = ["tell", "ask", "inform", "remind", "warn", "notify"];
-/// Who is not somebody else, and what is no person.
+/// Words after such a verb that do not name another person.
 const NOBODY_ELSE: &str = "me us what when where who whom whose which why how if whether about of";
 
-/// A sentence that tells something.
+/// A sentence that is a statement.
 static STATES: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^\s*(?:i|my|we|our|the|he|she|it|they|there|his|her|their)\b.*(?:\b(?:is|are|was|were|am|has|have|had|will)\b|['’](?:m|ve|re|ll)\b)",
     )
 });
-/// Verbs that ask for something to be kept.
+/// Verbs that ask for something to be remembered.
 const KEEPING: &str = "remember memorise memorize save store keep note record";
 
-/// The text that `goal` tells the twin to keep, as "remember that …", "save a note: …" and "…, remember
-/// that" do. What is only asked or ordered is no such text.
+/// The text that `goal` asks the twin to remember, as in "remember that …", "save a note: …" and "…, remember
+/// that". A mere question or order does not count as such a text.
 pub(super) fn note(goal: &str) -> Option<&str> {
     let text = |range: Range<usize>| {
         let text = goal.get(range)?.trim().trim_end_matches(['.', '?', '!']);
@@ -88,7 +87,7 @@ pub(super) fn note(goal: &str) -> Option<&str> {
         (!text.is_empty() && !elsewhere).then_some(text)
     };
     if let Some(found) = KEEP.captures(goal) {
-        // "Can you remember my locker number?" asks.
+        // "Can you remember my locker number?" is a question.
         let asks = goal.trim_end().ends_with('?') && found.name("plain").is_some();
         let told = found.name("plain").is_some_and(|verb| {
             let after = goal.get(verb.end()..).unwrap_or_default().trim_start();
@@ -111,29 +110,29 @@ fn tells(text: &str) -> bool {
     !asks && change(text).is_none() && !terms(text).is_empty()
 }
 
-/// Whether `goal` orders to keep something, whether it says what or not.
+/// Whether `goal` orders the twin to remember something, even if it does not say what.
 pub(super) fn is_to_keep(goal: &str) -> bool {
     note(goal).is_some() || !is_question(goal) && begins(goal, "remember memorise memorize")
 }
 
-/// Whether `goal` only tells something, so that there is nothing to do.
+/// Whether `goal` is only a statement, so that there is nothing to do.
 pub(super) fn states(goal: &str) -> bool {
     STATES.is_match(goal) && tells(goal) && !goal.split(", ").any(only_asks)
 }
 
-/// Whether `goal` is likely to want something kept, though it does not say what in a way that is sure.
+/// Whether `goal` probably wants something remembered, without clearly saying what.
 pub(super) fn may_keep(goal: &str) -> bool {
     begins(goal, KEEPING) || states(goal)
 }
 
-/// Whether `goal` asks for what the twin was told to keep.
+/// Whether `goal` asks for the twin's notes.
 pub(super) fn asks_for_notes(goal: &str) -> bool {
-    // "For your notes: …" tells one.
+    // "For your notes: …" gives a note instead of asking for one.
     let tells = goal.contains(": ") && !is_question(goal);
     !tells && OF_NOTES.is_match(goal)
 }
 
-/// Whether `query` asks for notes and not for what is in them: for all of them.
+/// Whether `query` asks for all notes, rather than for specific content.
 #[must_use]
 pub fn asks_for_all(query: &str) -> bool {
     let any: BTreeSet<String> = terms(OF_ANY).into_iter().collect();
@@ -141,7 +140,7 @@ pub fn asks_for_all(query: &str) -> bool {
     !asked.is_empty() && asked.iter().all(|term| any.contains(term))
 }
 
-/// Whether `goal` orders to be told something, so that what the twin keeps may answer it.
+/// Whether `goal` is a request for information, which the twin's notes may answer.
 pub(super) fn asks_to_be_told(goal: &str) -> bool {
     TO_ME.is_match(&POLITE.replace(goal, ""))
 }

@@ -1,8 +1,8 @@
 //! The parts of a goal: "list the twins and tell me the free disk space" asks for two things. Pure.
 //!
-//! A goal is cut only where both sides ask for something by themselves, so that "check this machine's
-//! health and report anything above 80 %" stays one. What the planner cannot do with a part it says:
-//! a part that is left undone keeps the whole goal from being completed.
+//! A goal is split only where each side is a request by itself, so "check this machine's health and report
+//! anything above 80 %" stays one part. The planner gives a reason for each part that it cannot do. A part that is
+//! left undone keeps the whole goal from being completed.
 
 use std::sync::LazyLock;
 
@@ -18,13 +18,13 @@ use crate::lexical::terms;
 /// One thing a goal asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// Its words.
+    /// The part's text.
     pub goal: String,
-    /// Why the planner leaves it undone, where it does.
+    /// Why the planner leaves the part undone, if it does.
     pub undone: Option<&'static str>,
 }
 
-/// At most so many parts are looked at.
+/// Maximum number of parts of one goal that are planned.
 const MOST_PARTS: usize = 6;
 const ON_A_CONDITION: &str = "the planner does not act on what it finds; a language model can";
 const ON_A_FINDING: &str =
@@ -49,13 +49,13 @@ static QUESTION: LazyLock<Regex> = LazyLock::new(|| {
         r"(?i)^\s*(?:then\s+)?(?:what|what's|how|which|when|where|who|why|is|are|does|do|can|could|would|will)\b",
     )
 });
-/// Asks to keep, or send, what was found before.
+/// A request to store or send the result of an earlier part.
 static KEEPS_FINDING: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^\s*(?:please\s+|then\s+|also\s+)*(?:remember|note|memori[sz]e|store|save|keep|write\s+down|send|broadcast)\s+(?:it|this|that|them|these|those|how|what|which|whether|where|the\s+(?:result|answer|outcome|finding|value|number|total|figure)s?)\b(?:\s+(?:down|is|are|was|it|they|full|much|many|high|low|to|for|me|us)\b)*[\s.!?]*$",
     )
 });
-/// Is to be done again and again.
+/// Words that make a task recurring.
 static RECURS: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)\b(?:every|each)\s+(?:other\s+)?(?:\d+\s+)?(?:seconds?|minutes?|hours?|days?|weeks?|months?|years?|mornings?|evenings?|nights?|monday|tuesday|wednesday|thursday|friday|saturday|sunday)\b|\b(?:hourly|nightly|from\s+now\s+on)\b",
@@ -71,10 +71,10 @@ static REMIND: LazyLock<Regex> = LazyLock::new(|| {
         r"(?i)^\s*(?:(?:please|(?:can|could|would|will)\s+you)\s+)*remind\s+(?:me|us)\s+(?:to|at|on|in|every|tomorrow|tonight|later)\b",
     )
 });
-/// "Tell me when lunch is" asks now.
+/// "Tell me when lunch is" is a question to answer now, not a request to wait.
 static WHEN_IT_IS: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?i)\btell\s+(?:me|us)\s+when\b.*\b(?:is|are|was|were)[\s.!?]*$"));
-/// Waits for something to happen.
+/// A request to wait for something to happen.
 static WATCH: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^\s*(?:please\s+)?(?:warn|alert|notify|tell|inform|remind|wake|call)\s+(?:me|us)\s+(?:when|whenever|once|as\s+soon\s+as|before|after)\b|\bkeep\s+(?:an?\s+eye|watch)",
@@ -86,7 +86,7 @@ static ARITHMETIC: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 static EACH_LIMIT: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?i),?\s+(?:and|or)\s+"));
-/// What begins a part that asks for something of its own.
+/// The start of a part that is a request by itself.
 static ASKS: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^(?:please\s+|also\s+|then\s+|could you\s+|can you\s+)*(?:tell|show|give|let me know|list|check|report|find|search|look|read|fetch|get|open|count|calculate|compute|evaluate|measure|monitor|summari[sz]e|translate|convert|compare|sort|write|create|make|delete|remove|rename|move|copy|send|post|publish|broadcast|share|sign|verify|issue|recall|remember|remind|note|save|store|forget|greet|say|play|stop|start|run|restart|install|update|download|upload|backup|back up|draw|plan|book|buy|order|call|mail|email|notify|warn|what|what's|when|where|who|which|why|how|is|are|does|do|did)\b",
@@ -101,7 +101,7 @@ static TEXT: LazyLock<Regex> = LazyLock::new(|| {
 static TO_ME: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r"(?i)^(?:please\s+|also\s+)*(?:(?:tell|show|give)\s+me|what\b|how\s+(?:much|many)\b)")
 });
-/// What says to whom, or of what, the finding goes: no thing of its own.
+/// A clause that only says how or to whom to report the result. It is not a separate part.
 static CONTINUES: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^(?:please\s+)?(?:report|warn|alert|notify|inform)\s+(?:me\s+|us\s+)?(?:to|if|when|of|back|it|them|that|this|what|whatever|anything|everything)\b|^(?:please\s+|then\s+)*(?:tell|show|give|send|print|report|say|return|let\s+me\s+(?:know|see|have))\s+(?:(?:me|us|to|back|with)\s+)*(?:(?:the|your|its|their|a|full|final|exact)\s+)*(?:result|answer|outcome|finding|value|number|total|figure|sum|solution)s?[\s.!?]*$",
@@ -112,25 +112,25 @@ static REPORTS: LazyLock<Regex> = LazyLock::new(|| {
         r"(?i)^(?:please\s+)?(?:report|tell|warn|alert|inform|say|show|let)(?:\s+(?:me|us|it|so|that|this|them|know|about|of|to))*[\s.!?]*$",
     )
 });
-/// An order not to keep something, where a sentence or a clause begins: "we never store …" is none.
+/// An order not to remember something, at the start of a sentence or clause. "We never store …" does not match.
 static NOT_KEPT: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)(?:(?:^|[.,;:!?\n–—(])\s*(?:(?:please|also|and|but|so|then)\s+)*(?:never|don['’]?t|do\s+not|(?:you\s+)?(?:must\s+not|mustn['’]?t|shouldn['’]?t|should\s+not))|\b(?:and|but|please)\s+(?:don['’]?t|do\s+not))\s+(?:(?:you\s+)?ever\s+)?(?:remember|memori[sz]e|store|save|keep|note|record|log|write\s+(?:this\s+|that\s+|it\s+)?down)\b",
     )
 });
-/// Says, after what is asked for, what is not to be done beside it.
+/// A trailing clause that forbids something: "… but don't …", "… without …".
 static FORBIDS: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)(?:[,;]?\s+(?:but|and)\s+(?:please\s+)?(?:don['’]?t|do\s+not|never)|,?\s+without)\s+\w[^.?!;:]*[.!]?\s*$",
     )
 });
-/// A lead-in after which everything is to be kept.
+/// A lead-in after which all text is to be remembered.
 static KEPT: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)(?:^|[.?!;\n])\s*(?:(?:please|also|then|can\s+you|could\s+you)\s+)*(?:remember|memori[sz]e|note|store|save|keep|record|write\s+down|make\s+a\s+note)\b",
     )
 });
-/// Asks or orders something of a twin. Many verbs are nouns as well: "order number 4" is no order.
+/// A question or an order to a twin. Many verbs are also nouns: "order number 4" is not an order.
 static ASKS_OR_ORDERS: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^(?:(?:please|kindly|now|then|also|(?:can|could|would|will)\s+you)[\s,]+)*(?:(?:what|when|where|who|whose|which|why|how)(?:['’]?s|\s+(?:is|are|was|were|do|does|did|has|have|can|could|should|would|will|much|many|long|far|often|old))\b|(?:is|are|was|were|does|did)\s|(?:recall|tell|find|fetch|calculate|compute|evaluate|work\s+out|translate|convert|summari[sz]e|explain|remind|forget|let\s+me|(?:look|search)\s+(?:for|up|memory))\s|(?:list|show|give|get|check|read|search|report|count|measure|monitor|compare|sort|write|create|make|build|delete|remove|rename|move|copy|send|post|publish|broadcast|sign|verify|draw|play|start|stop|restart|run|install|update|download|upload|print|open|close|book|buy|order|plan|call|mail|email|notify|warn|clean|free(?:\s+up)?|erase|wipe|kill|reboot|shut|reduce)\s+(?:the|an?|my|our|your|his|her|their|this|that|these|those|all|every|some|any|me|us|if|whether|how|what|which|where|when|who)\b)",
@@ -142,7 +142,7 @@ static FORGET: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-/// Whether the goal asks that it be not kept: "Don't remember this: …".
+/// Whether the goal asks not to be remembered: "Don't remember this: …".
 #[must_use]
 pub fn is_not_to_be_kept(goal: &str) -> bool {
     let bare = QUOTE.replace_all(goal, " ");
@@ -152,26 +152,26 @@ pub fn is_not_to_be_kept(goal: &str) -> bool {
     })
 }
 
-/// Whether `text` is a question or an order and no more, so that nobody learns anything from it. An order
-/// to remember something tells it.
+/// Whether `text` is only a question or an order, and so carries no facts. An order to remember something does
+/// carry a fact.
 #[must_use]
 pub fn only_asks(text: &str) -> bool {
     let text = text.trim();
     let asks = text.ends_with('?') && !KEPT.is_match(text);
-    // "Tell Bob: the code is 4711" tells it to whoever looks back.
+    // "Tell Bob: the code is 4711" carries a fact that could be recalled later.
     let orders =
         (ASKS_OR_ORDERS.is_match(text) || expression::is_sum(text)) && !text.contains(": ");
     (asks || orders) && !text.contains('\n')
 }
 
-/// Whether the goal asks to take something back out of memory.
+/// Whether the goal asks to delete something from memory.
 #[must_use]
 pub fn asks_to_forget(goal: &str) -> bool {
     FORGET.is_match(goal)
 }
 
-/// `goal` without what it forbids beside it: nothing is done that it does not order. What it says of keeping
-/// stays, and so does a text to keep or to send.
+/// `goal` without a trailing prohibition, which is redundant because only ordered actions are run. A prohibition
+/// on remembering is kept, as is one inside a text to remember or send.
 fn without_forbidden(goal: &str) -> &str {
     let asked = FORBIDS
         .find(goal)
@@ -224,8 +224,8 @@ pub fn parts(goal: &str) -> Vec<Part> {
     found
 }
 
-/// The parts of `goal` for a planner that goes by meaning. What only leads up to a request stays with it: "I had 12
-/// eggs, 5 broke. How many are left?" is one thing.
+/// The parts of `goal` for planning by meaning. Context that leads up to a request stays with it: "I had 12 eggs,
+/// 5 broke. How many are left?" is one part.
 #[must_use]
 pub fn parts_by_meaning(goal: &str) -> Vec<Part> {
     let found = parts(goal);
@@ -252,7 +252,7 @@ pub fn parts_by_meaning(goal: &str) -> Vec<Part> {
     }
     let (mut joined, mut before) = (Vec::new(), String::new());
     for (at, (part, leads_up)) in found.iter().zip(leads_up).enumerate() {
-        // An order is known by how it begins.
+        // An order is recognised by its first words, so nothing may be prepended to it.
         let takes_it = |next: &Part| {
             orders::note(&next.goal).is_none() && orders::change(&next.goal).is_none()
         };
@@ -269,8 +269,7 @@ pub fn parts_by_meaning(goal: &str) -> Vec<Part> {
     joined
 }
 
-/// Why the planner leaves `part` undone for what it says, if it does. `after` says that other parts come
-/// before it.
+/// Why the planner cannot do `part`, judging by its wording. `after` is true if other parts precede it.
 fn beyond(part: &str, after: bool) -> Option<&'static str> {
     let bare = QUOTE.replace_all(part, "_");
     if after && KEEPS_FINDING.is_match(&bare) {
@@ -293,7 +292,7 @@ fn beyond(part: &str, after: bool) -> Option<&'static str> {
     }
 }
 
-/// Whether `part` tells what its writer does at some time, as in "From now on I take the bus".
+/// Whether `part` describes the user's own habit or plan, as in "From now on I take the bus".
 fn is_habit(part: &str) -> bool {
     static OF_ME: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?i)^\W*(?:i|we|my|our)\b"));
     static WANTS: LazyLock<Regex> =
@@ -302,13 +301,13 @@ fn is_habit(part: &str) -> bool {
     OF_ME.is_match(&LATER_ON.replace_all(&untimed, "")) && !WANTS.is_match(part)
 }
 
-/// Whether "if" only supposes something for a question: "if a disk holds 512, what do 3 hold?"
+/// Whether "if" only introduces a question's premise: "if a disk holds 512, what do 3 hold?"
 fn supposes(conditional: &regex::Captures<'_>) -> bool {
     let part = |name| conditional.name(name).map_or("", |part| part.as_str());
     QUESTION.is_match(part("act")) && Condition::count(part("when")) == 0
 }
 
-/// Whether `text` asks for something by itself, rather than saying more of what was asked before.
+/// Whether `text` is a request by itself, rather than a continuation of the previous one.
 fn stands_alone(text: &str) -> bool {
     if !ASKS.is_match(text.trim()) || CONTINUES.is_match(text.trim()) {
         return false;
@@ -318,7 +317,7 @@ fn stands_alone(text: &str) -> bool {
     has_literal(text) || words.len() > usize::from(!begins_with_asking_word(text))
 }
 
-/// Whether `text` holds something that a tool could take as it is.
+/// Whether `text` contains a literal that a tool could take unchanged.
 fn has_literal(text: &str) -> bool {
     let slots = Slots::parse(text);
     ["expression", "url", "quoted", "path", "cid"]
@@ -326,7 +325,7 @@ fn has_literal(text: &str) -> bool {
         .any(|slot| slots.first(slot).is_some())
 }
 
-/// "tell", "show" and the like are no terms; "list" and "find" are.
+/// Whether the first word is a stop word, such as "tell" or "show". "List" and "find" are search terms.
 fn begins_with_asking_word(text: &str) -> bool {
     text.split_whitespace()
         .next()
@@ -355,7 +354,7 @@ fn pieces(goal: &str) -> Vec<String> {
         let end = cut.end() + next;
         let next = right.get(..next).unwrap_or(right);
         let keeps = KEEPS_FINDING.is_match(next) && !TEXT.is_match(left);
-        // "I owe Bob 20 euros, remember that" tells one thing.
+        // "I owe Bob 20 euros, remember that" is a single part.
         if keeps && orders::note(goal.get(start..end).unwrap_or_default()).is_some() {
             continue;
         }
@@ -381,7 +380,7 @@ fn pieces(goal: &str) -> Vec<String> {
     pieces
 }
 
-/// `text` cut where each side has a limit of its own.
+/// Splits `text` at "and" or "or" where each side has its own limit.
 fn limits(text: &str) -> Vec<String> {
     let mut parts = Vec::new();
     let mut start = 0;

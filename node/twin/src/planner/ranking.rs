@@ -25,8 +25,8 @@ pub(super) fn rank_for<'a>(
     rank(order, query, slots, knowledge, vocabulary)
 }
 
-/// Tools that fit, best first, with learned words and track record weighed in. `order` is the word
-/// that a goal which tells rather than asks begins with.
+/// The matching tools, best first, taking learned words and track record into account. `order` is the goal's first
+/// term, unless the goal is a question.
 pub(super) fn rank<'a>(
     order: Option<&String>,
     query: &BTreeSet<String>,
@@ -70,7 +70,7 @@ pub(super) fn rank<'a>(
         .filter_map(|(at, tool)| {
             let mut score = index.score(at, query);
             let mut coverage = index.coverage(at, query);
-            // A whole expression, URL or the like in the goal speaks for the tool that takes one.
+            // A complete expression, URL or the like in the goal favours a tool that takes one.
             if takes_a_slot_of(tool, slots) {
                 score += 2.0;
                 coverage += COVERAGE;
@@ -102,7 +102,7 @@ pub(super) fn rank<'a>(
     ranked
 }
 
-/// The cases that lend their words to `tool` for a goal of these words.
+/// The cases whose words count towards ranking `tool` for `query`.
 pub(super) fn lessons<'a>(
     tool: &'a str,
     query: &'a BTreeSet<String>,
@@ -116,8 +116,8 @@ pub(super) fn lessons<'a>(
         .filter(move |known| similarity(query, &known.case, vocabulary) >= SUGGEST)
 }
 
-/// The words of earlier goals like `goal` that `tool` reached: what people call what it does. A thing
-/// is not among them, because the answer itself must speak of it.
+/// The words of earlier goals like `goal` that `tool` solved, which show how people describe the tool. Things (see
+/// [`coverage::is_thing`]) are excluded, because the answer itself must mention them.
 #[must_use]
 pub fn taught(goal: &str, tool: &str, tools: &[ToolInfo], cases: &[KnownCase]) -> BTreeSet<String> {
     let query = kind(goal, &tool_words(tools));
@@ -134,7 +134,7 @@ pub fn taught(goal: &str, tool: &str, tools: &[ToolInfo], cases: &[KnownCase]) -
         .collect()
 }
 
-/// The words that say of what kind a goal is: its literals aside, and names that no tool has.
+/// The words that identify the kind of a goal: all except its literals, and names that no tool mentions.
 pub(super) fn kind(goal: &str, tools: &BTreeSet<String>) -> BTreeSet<String> {
     let bare = without_literals(goal);
     let names: BTreeSet<String> = bare
@@ -152,7 +152,7 @@ pub(super) fn kind(goal: &str, tools: &BTreeSet<String>) -> BTreeSet<String> {
     if kind.is_empty() { all } else { kind }
 }
 
-/// Whether a verb is all that a goal which names a thing shares with a tool.
+/// Whether the goal names a subject, but shares only a generic verb with the tool.
 pub(super) fn only_a_verb(query: &BTreeSet<String>, own: &BTreeSet<String>) -> bool {
     let verbs: BTreeSet<String> = terms(VERBS).into_iter().collect();
     let mut shared = query.intersection(own);

@@ -21,13 +21,13 @@ static URL: LazyLock<Regex> = LazyLock::new(|| pattern(r#"\bhttps?://[^\s"'<>]+"
 static EMAIL: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b[\w.+-]+@[\w-]+(?:\.[\w-]+)+\b"));
 static DID: LazyLock<Regex> = LazyLock::new(|| pattern(r"\bdid:[a-z0-9]+:[A-Za-z0-9._:%-]+"));
 static CID: LazyLock<Regex> = LazyLock::new(|| pattern(r"\bbaf[a-z2-7]{50,}\b"));
-/// Where: "the time in New York". Figures are no place.
+/// A place, as in "the time in New York". Numbers do not match.
 static PLACE: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)\bin\s+((?:\p{L}[\p{L}/_.'’-]*\s*){1,3}?)(?:(?:right\s+)?now|today|at\s+the\s+moment|please)?\s*[?.!]*$",
     )
 });
-/// Parts of a sum that are said in words, so that its figures alone are another sum.
+/// Operations written as words. If one is present, the numbers alone would give the wrong expression.
 pub(crate) static IN_WORDS: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?i)\b(?:half|third|quarter|double|twice|triple|average)\b"));
 /// A signature, a hash, a key.
@@ -46,7 +46,7 @@ pub(super) static POLITE: LazyLock<Regex> = LazyLock::new(|| {
 /// Capitalised words that do not begin the sentence.
 static NAME: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"[^\s.!?]\s+(\p{Lu}[\p{L}'’-]*(?:\s+\p{Lu}[\p{L}'’-]*)*)"));
-/// Lead-ins after which the rest of the sentence is the matter itself.
+/// Lead-ins after which the rest of the sentence is the argument.
 pub(super) static LEAD_IN: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^\s*(?:please\s+|kindly\s+|can you\s+|could you\s+)*(?:(?:remember|note|memori[sz]e|store|save|write down)(?:\s+that)?|(?:recall|what do you (?:know|remember) about|remind me (?:of|about)|tell me about|search(?:\s+(?:for|memory for))?|look up|find)|broadcast|send|say|count (?:the )?\w+ (?:in|of)|summari[sz]e)[:\s]+",
@@ -155,7 +155,7 @@ impl Slots {
         self.values.get(name).and_then(|values| values.first())
     }
 
-    /// Whether what was done speaks of every name in the goal: "the time in Tokyo" is not told by a time alone.
+    /// Whether `done` mentions every name in the goal: a time alone does not answer "the time in Tokyo".
     #[must_use]
     pub fn names_are_in(&self, done: &str) -> bool {
         let done = done.to_lowercase();
@@ -181,8 +181,8 @@ impl Slots {
     }
 }
 
-/// `goal` with quoted texts, URLs, mail addresses, DIDs, CIDs and paths blanked out: what is left is
-/// the kind of goal rather than its private matter.
+/// `goal` with quoted texts, URLs, mail addresses, DIDs, CIDs and paths blanked out. What is left shows the kind
+/// of goal, without its private data.
 #[must_use]
 pub fn without_literals(goal: &str) -> String {
     let mut text = QUOTED.replace_all(goal, " ").into_owned();
@@ -192,8 +192,8 @@ pub fn without_literals(goal: &str) -> String {
     text
 }
 
-/// `goal` with words in place of what stands for something, for the slots that are `replaced`: addresses,
-/// documents and the like say nothing of what is wanted, and a model takes a long one for the matter itself.
+/// `goal` with placeholder words for the literals of the slots that are `replaced`. Addresses, documents and the
+/// like say nothing about the intent, and a model mistakes a long one for the goal's subject.
 #[must_use]
 pub fn in_words(goal: &str, replaced: impl Fn(&str) -> bool) -> String {
     let mut text = match document(goal).filter(|_| replaced("json")) {
@@ -215,7 +215,7 @@ pub fn in_words(goal: &str, replaced: impl Fn(&str) -> bool) -> String {
     text
 }
 
-/// `text` with `word` for what `regex` finds. The marks behind that stay.
+/// Replaces each match of `regex` in `text` with `word`. Trailing punctuation is kept.
 fn named(text: &str, regex: &Regex, word: &str) -> String {
     let name = |found: &regex::Captures<'_>| {
         let found = found.get(0).map_or("", |found| found.as_str());
@@ -225,7 +225,7 @@ fn named(text: &str, regex: &Regex, word: &str) -> String {
     regex.replace_all(text, name).into_owned()
 }
 
-/// The words for what a slot holds, as in [`in_words`].
+/// The placeholder words for a slot's value, as in [`in_words`].
 #[must_use]
 pub(super) fn word_for(slot: &str) -> Option<&'static str> {
     Some(match slot {
@@ -238,7 +238,7 @@ pub(super) fn word_for(slot: &str) -> Option<&'static str> {
     })
 }
 
-/// The first JSON object or list in a text, and the text with words in its place.
+/// The first JSON object or array in a text, and the text with a placeholder instead of it.
 fn document(text: &str) -> Option<(Value, String)> {
     let starts = text.match_indices(['{', '[']);
     let mut found = starts.filter_map(|(at, _)| {

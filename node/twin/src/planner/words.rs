@@ -1,7 +1,7 @@
-//! Built-in words: light ones, which no answer need speak of, and common ones, which tell nothing of
-//! anybody when they are shared. None is a given name.
+//! Built-in word lists: light words, which an answer need not mention, and common words, which reveal nothing
+//! personal when shared. Neither list contains a given name.
 
-/// Words too light to be looked for in an answer.
+/// Words with too little meaning to be looked for in an answer.
 pub const LIGHT: &str = "able actual actually again ago agent ahead almost alone already alright always \
     amount another answer apart ask average away back bad badly become begin best better big bit both \
     briefly busy call case certain clear close come compare complete compute calculate evaluate come \

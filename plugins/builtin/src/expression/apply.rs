@@ -1,6 +1,6 @@
 //! The functions an expression may call.
 
-/// Their names, in order.
+/// The function names, sorted.
 pub(super) const FUNCTIONS: [&str; 28] = [
     "abs", "acos", "asin", "atan", "atan2", "cbrt", "ceil", "cos", "cosh", "exp", "floor", "hypot",
     "ln", "log", "log10", "log2", "max", "min", "pow", "round", "sign", "sin", "sinh", "sqrt",

@@ -8,7 +8,7 @@
 //! | `* / of mod`, `%` between two operands | left to right; `%` and `mod` are the remainder with the sign of the dividend |
 //! | sign | `-2^2` is `-(2^2)` |
 //! | `^` or `**` | right to left: `2^3^2` is `2^(3^2)` |
-//! | `%` behind an operand | hundredths: `15% of 80` is 12 |
+//! | `%` after an operand | hundredths: `15% of 80` is 12 |
 //!
 //! Numbers are decimal, with an optional exponent (`1.5e-3`). Constants: `pi` (`π`), `tau`, `e`.
 //! A step whose result is not finite is an error, never `inf` or `NaN`.
@@ -32,15 +32,15 @@ const DEEPEST: usize = 100;
 pub struct ExpressionError {
     /// Where, counted in characters from 1.
     pub position: usize,
-    /// Cause, for a person.
+    /// Human-readable cause.
     pub reason: String,
 }
 
 /// Evaluates `text` in double precision.
 ///
 /// # Errors
-/// Text that is no expression, is longer than 1000 characters or nests deeper than 100, and
-/// steps without a finite result (division by zero, `sqrt(-1)`, overflow).
+/// Text that is not an expression, is longer than 1000 characters or nests deeper than 100, and steps without a
+/// finite result (division by zero, `sqrt(-1)`, overflow).
 pub fn evaluate(text: &str) -> Result<f64, ExpressionError> {
     if text.chars().nth(LONGEST).is_some() {
         return Err(ExpressionError {
@@ -191,7 +191,7 @@ impl Reader<'_> {
         Ok(value)
     }
 
-    /// Whether the token behind the next one begins an operand, which makes a `%` a remainder.
+    /// Whether the token after the next one begins an operand, which makes a `%` a remainder.
     fn operand_follows(&self) -> bool {
         match self.tokens.get(self.next + 1).map(|placed| &placed.token) {
             Some(Token::Number(_) | Token::Symbol('(')) => true,

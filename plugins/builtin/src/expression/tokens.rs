@@ -87,7 +87,7 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Placed>, ExpressionError> {
     Ok(out)
 }
 
-/// Moves behind digits, fraction and exponent and returns the byte offset there.
+/// Advances past digits, fraction and exponent, and returns the byte offset after them.
 fn number_end(chars: &mut Peekable<CharIndices<'_>>, len: usize) -> usize {
     while chars
         .next_if(|(_, c)| c.is_ascii_digit() || *c == '.')

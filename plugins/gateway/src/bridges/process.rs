@@ -21,9 +21,9 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Making an RSA key on a slow machine takes a good part of this.
+/// Timeout for a bridge to start. Generating an RSA key on a slow machine takes a good part of it.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
-/// A program that outlives its input by this much is killed.
+/// How long a bridge may keep running after its input is closed, before it is killed.
 const END_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A call on its way to a bridge.
@@ -36,7 +36,7 @@ pub(super) struct Call {
     pub(super) over: CancellationToken,
 }
 
-/// The program of the bridge `name`: next to this one, where it was found before, or on `PATH`.
+/// Finds the program of the bridge `name`: next to this executable, at its previous path, or on `PATH`.
 pub(super) fn find(name: &str, before: Option<&Path>) -> Result<PathBuf, Fault> {
     let file = format!("pagi-{name}");
     let own = std::env::current_exe().ok();
@@ -75,14 +75,14 @@ fn broke(name: &str, cause: impl std::fmt::Display) -> Fault {
 }
 
 impl Process {
-    /// Starts the program and waits until it works.
+    /// Starts the program and waits until it reports that it is ready.
     pub(super) async fn start(
         name: &str,
         program: &Path,
         start: Start,
     ) -> Result<(Self, Ready), Fault> {
         let mut command = Command::new(program);
-        // The passphrase and keys for models may be among these.
+        // These variables may hold the passphrase and model API keys.
         for (variable, _) in std::env::vars_os() {
             let text = variable.to_string_lossy();
             if text.starts_with("PAGI_") || text.ends_with("_API_KEY") {
@@ -134,7 +134,7 @@ impl Process {
         }
     }
 
-    /// The next line. Dropping the future loses nothing.
+    /// Reads the next line. Cancel-safe.
     async fn next(&mut self) -> Result<FromBridge, Fault> {
         let room = MAX_LINE_BYTES.saturating_sub(self.line.len()) as u64;
         let read = (&mut self.output)
@@ -148,7 +148,7 @@ impl Process {
             .map_err(|error| broke(&self.name, format!("wrote what cannot be read: {error}")))
     }
 
-    /// Passes calls on until the program breaks off, and says why. Calls under way lose their answer.
+    /// Forwards calls until the program fails, and returns the cause. Calls in flight get no answer.
     pub(super) async fn serve(&mut self, calls: &mut mpsc::Receiver<Call>) -> Fault {
         let mut waiting = HashMap::new();
         let mut over = FuturesUnordered::new();

@@ -44,7 +44,7 @@ impl Guest {
     }
 }
 
-/// Raised inside the guest when its time is over.
+/// Raised inside the guest when its deadline has passed.
 #[derive(Debug, thiserror::Error)]
 #[error("deadline passed")]
 struct DeadlinePassed;
@@ -188,7 +188,7 @@ pub(super) fn call(
     let packed: i64 = invoke(store, instance, export, (ptr, len))?;
     let (ptr, len) = unpack(packed);
     let result = read(&memory, store, ptr, len, max_result_bytes)?;
-    // The result is already safe, so a guest that stumbles here loses nothing.
+    // The result is already copied out, so a failure in `dealloc` loses nothing.
     if let Err(error) = invoke::<_, ()>(
         store,
         instance,

@@ -4,12 +4,12 @@ use crate::config::WasmLimits;
 use wasmtime::ResourceLimiter;
 
 const MOST_TABLE_ELEMENTS: usize = 100_000;
-/// A refused request costs the guest little fuel and the host much time, so a guest that keeps
-/// asking is stopped.
+/// Maximum refused allocations before the guest is stopped. A refusal costs the guest little fuel but the host
+/// much time.
 const MOST_REFUSALS: u32 = 16;
 
-/// Refuses memory and tables beyond the limits and remembers that it did, so that a guest that
-/// dies of it is reported as out of memory rather than by the trap it ran into afterwards.
+/// Refuses memory and table growth beyond the limits and records that it did. A guest that then fails is reported
+/// as out of memory, not with the trap that followed.
 #[derive(Debug)]
 pub(super) struct Limiter {
     max_memory_bytes: usize,
@@ -24,7 +24,7 @@ impl Limiter {
         }
     }
 
-    /// Whether something was refused so far.
+    /// Whether any allocation has been refused.
     pub(super) fn refused(&self) -> bool {
         self.refusals > 0
     }

@@ -27,7 +27,7 @@ use wasmtime::{
 
 pub(crate) use guest::RegisteredTool;
 
-/// How often a call past its deadline is told to stop.
+/// Interval between attempts to interrupt a call that is past its deadline.
 const NUDGE: Duration = Duration::from_millis(20);
 
 /// Compiler and limits shared by all modules of a host.
@@ -140,8 +140,8 @@ impl WasmRuntime {
         }
     }
 
-    /// Advances the epoch once the deadline has passed. Every running call then looks at its own
-    /// clock; those in time go on.
+    /// Advances the epoch once the deadline has passed. Every running call then checks its own deadline, and
+    /// continues if it has time left.
     async fn nudge_late_calls(&self) -> std::convert::Infallible {
         tokio::time::sleep(self.limits.deadline).await;
         loop {
@@ -163,7 +163,7 @@ impl Plugin {
     }
 }
 
-/// Stops the guest when nobody waits for it any more.
+/// Stops the guest when the caller drops the call.
 struct StopOnDrop {
     engine: Engine,
     stopped: Arc<AtomicBool>,

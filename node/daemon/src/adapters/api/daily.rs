@@ -1,4 +1,4 @@
-//! Looking after the node day by day.
+//! Day-to-day administration of the node.
 
 use pagi_api::{
     ApiError, Thing, daily::*, models::NodeModels, schedules::Schedules, updates::Updates,

@@ -19,7 +19,7 @@ use crate::adapters::{
     views::{Ipld, ipld_json},
 };
 
-/// Time to fetch a document for a user.
+/// Timeout for fetching a document for a user.
 const FETCH_TIME: std::time::Duration = std::time::Duration::from_secs(30);
 
 impl PagiNode {

@@ -10,7 +10,7 @@ impl PagiNode {
     /// Tells the hive which twins live here, so that it announces them.
     ///
     /// # Errors
-    /// [`ApiError`] where the store fails.
+    /// [`ApiError`] if the store fails.
     pub async fn announce_twins(&self) -> Result<(), ApiError> {
         let mut twins = Vec::new();
         for twin in self.mind.twins()? {
@@ -30,7 +30,7 @@ impl PagiNode {
         Ok(())
     }
 
-    /// What is announced of a twin; nothing of one that is not active.
+    /// The presence to announce for a twin; `None` if the twin is not active.
     pub(super) async fn presence(&self, twin: &Twin) -> Result<Option<TwinPresence>, ApiError> {
         if !twin.is_active() {
             return Ok(None);

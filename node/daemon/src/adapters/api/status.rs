@@ -164,7 +164,7 @@ impl PagiNode {
         })
     }
 
-    /// Every twin that is known: those here first, then [`PagiNode::twins_elsewhere`].
+    /// All known twins: local ones first, then [`PagiNode::twins_elsewhere`].
     pub(in crate::adapters) async fn everybody(&self) -> Result<Vec<KnownTwin>, ApiError> {
         let mut twins = Vec::new();
         for twin in self.mind.twins()? {
@@ -188,7 +188,7 @@ impl PagiNode {
         Ok(twins)
     }
 
-    /// The twins of other members of the swarm, those that are away last.
+    /// The twins of other swarm members, offline ones last.
     pub(in crate::adapters) async fn twins_elsewhere(&self) -> Result<Vec<KnownTwin>, ApiError> {
         let peers = self.swarm.peers().await?;
         let connected: BTreeSet<Did> = peers
@@ -211,7 +211,7 @@ impl PagiNode {
             .into_iter()
             .filter(|one| self.gate.has(&one.node))
             .map(|one| self.seen(one.presence, &one.node, one.seen_ms, "away"))
-            // One that changed its node, or its key, is where it was heard last.
+            // A twin that changed its node or key is listed only where it was last seen.
             .filter(|one| {
                 let same = |other: &KnownTwin| {
                     other.did == one.did || (other.twin_id == one.twin_id && other.node == one.node)
@@ -224,7 +224,7 @@ impl PagiNode {
         Ok(twins)
     }
 
-    /// A twin of another node, by what it said.
+    /// Describes a twin of another node from its announced presence.
     fn seen(&self, presence: TwinPresence, node: &Did, seen_ms: u64, reach: &str) -> KnownTwin {
         let did = presence.did.to_string();
         let Capabilities {
@@ -271,7 +271,7 @@ impl PagiNode {
     }
 }
 
-/// What a twin's state says of it under `key`, where that is a text.
+/// The value of `key` in a twin's state, if it is a non-blank string.
 pub(in crate::adapters) fn said(twin: &Twin, key: &str) -> Option<String> {
     let text = twin.state.get(key)?.as_str()?.trim();
     (!text.is_empty()).then(|| text.to_owned())

@@ -1,4 +1,4 @@
-//! Calls of tools by the node's user, and what twins may reach.
+//! Tool calls by the node's user, and what twins may access.
 
 use std::time::Instant;
 
@@ -25,7 +25,7 @@ impl PagiNode {
             return Err(stop.into());
         }
         let start = Instant::now();
-        // The twin whose key signs may be named in the parameters alone, as the prototype did.
+        // The signing twin may be named only in the parameters, as in the prototype.
         let twin_id = request.twin_id.as_deref();
         self.mind
             .judge_call(twin_id, name, &request.parameters)
@@ -40,8 +40,7 @@ impl PagiNode {
             Err(pagi_plugin_host::ToolError::Denied { .. }) => ("refused", "tool_denied"),
             Err(_) => ("failed", "tool_call"),
         };
-        // A call of a tool that does not exist, or with parameters that do not fit, changes nothing
-        // and is no call.
+        // A call of an unknown tool, or with invalid parameters, changes nothing and is not logged.
         let ran = !matches!(
             &result,
             Err(pagi_plugin_host::ToolError::Unknown { .. }

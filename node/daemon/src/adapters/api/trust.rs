@@ -161,7 +161,7 @@ impl Trust for PagiNode {
     async fn add_credential(&self, request: AddCredential) -> Result<CredentialView, ApiError> {
         let publish = request.publish;
         let document = request.document.to_string();
-        // What its issuer took back is asked for now, while peers may be in reach.
+        // Fetch the issuer's status lists now, while peers may be reachable.
         let _ = self.board.check(&request.document).await;
         let view = self.board.credentials.add(request).await?;
         if publish {

@@ -1,4 +1,4 @@
-//! Opens each room with its settings.
+//! Opens each component with its settings.
 
 use std::{path::Path, sync::Arc};
 
@@ -27,7 +27,7 @@ use crate::adapters::{
     place::Place, reach, reputation, updates, work,
 };
 
-/// What every room rests on.
+/// What every component depends on.
 pub(super) struct Base<'a> {
     data_dir: &'a Path,
     config: &'a Config,
@@ -44,7 +44,7 @@ impl<'a> Base<'a> {
     ) -> Result<(Self, KeyStore), CliError> {
         let store = Store::open(data_dir)
             .map_err(|error| cannot("the store", &error, &store_advice(&error)))?;
-        // Before a key is made: one that is lost must not be replaced.
+        // Check before a key is generated: a lost key must not be replaced.
         lost_keys::missing(data_dir, &store)?;
         let keys = passphrase::open_keys(data_dir, &config.passphrase)?;
         let seed = keys
@@ -102,7 +102,7 @@ impl<'a> Base<'a> {
         Ok((swarm, inbound))
     }
 
-    /// Listens to the swarm's topics.
+    /// Subscribes to the swarm's topics.
     pub(super) async fn topics(&self, swarm: &Swarm) -> Result<network::Topics, CliError> {
         let name = &self.place.network;
         let topics = network::Topics {
@@ -122,7 +122,7 @@ impl<'a> Base<'a> {
         Ok(topics)
     }
 
-    /// What the swarm's playbook starts from.
+    /// The genesis of the swarm's playbook.
     pub(super) fn genesis(&self) -> Result<Genesis, CliError> {
         match &self.place.known {
             Some(known) => Ok(known.playbook.clone()),
@@ -230,7 +230,7 @@ impl<'a> Base<'a> {
         courier: Arc<SwarmCourier>,
     ) -> Result<Mind, CliError> {
         let config = MindConfig {
-            // Until the models are opened.
+            // A placeholder until the models are opened.
             engine: Engine::Planner,
             ethics: self.config.ethics(),
             allowed_acts: self.config.actuator.allow.clone(),
@@ -373,7 +373,7 @@ async fn subscribe(swarm: &Swarm, topic: &str) -> Result<(), CliError> {
     subscribed.map_err(|error| cannot("the gossip topic", &error, "report this as a bug"))
 }
 
-/// Says in the log which settings do not do what their user may expect.
+/// Logs a warning for each setting that may not do what the user expects.
 pub(super) fn warn_of_settings(config: &Config, gateway: &Gateway) {
     for doubt in config.doubts(|name| gateway.host().get(name).is_some()) {
         tracing::warn!("{doubt}");
