@@ -15,6 +15,7 @@ use pagi_api::{
 use pagi_messages::EventType;
 use pagi_store::{AuditRecord, Batch};
 use serde_json::{Value, json};
+use tokio::sync::broadcast::error::RecvError;
 
 use crate::{
     error::TwinError,
@@ -242,9 +243,11 @@ impl Mind {
         let asked = self.ask_user(draft).await.ok()?;
         let answer = async {
             loop {
-                let (id, values) = answers.recv().await.ok()?;
-                if id == asked.id {
-                    return values;
+                match answers.recv().await {
+                    Ok((id, values)) if id == asked.id => return values,
+                    // Answers to other questions were skipped; this one's may still come.
+                    Ok(_) | Err(RecvError::Lagged(_)) => {}
+                    Err(RecvError::Closed) => return None,
                 }
             }
         };

@@ -375,7 +375,7 @@ impl Mind {
     }
 
     /// The parameters for a call of `tool`: those that the goal states unambiguously, and the rest as the language
-    /// model writes them. `None` if no model is needed or available.
+    /// model writes them. `None` if they are incomplete, and for `RECALL`, whose query is the goal itself.
     async fn written(&self, goal: &str, meaning: &Vector, tool: &ToolInfo) -> Option<Value> {
         let told = told(tool, &Slots::parse(goal), goal);
         if tool.name == RECALL {

@@ -51,15 +51,23 @@ impl NativeTool for Calculator {
     }
 }
 
-/// Rounds to 14 significant digits to hide floating-point error: 0.1 + 0.2 is 0.3.
+/// Whether `value` is a whole number that a double holds exactly.
+fn is_exact(value: f64) -> bool {
+    const LARGEST: f64 = 9_007_199_254_740_992.0; // 2^53
+    value.fract() == 0.0 && value.abs() <= LARGEST
+}
+
+/// Rounds what is not exact to 14 significant digits, to hide floating-point error: 0.1 + 0.2 is 0.3.
 fn rounded(value: f64) -> f64 {
+    if is_exact(value) {
+        return value;
+    }
     format!("{value:.13e}").parse().unwrap_or(value)
 }
 
 /// Whole numbers that a double holds exactly are written without a fraction.
 fn number(value: f64) -> Value {
-    const EXACT: f64 = 9_007_199_254_740_992.0; // 2^53
-    if value.fract() == 0.0 && value.abs() <= EXACT {
+    if is_exact(value) {
         #[allow(clippy::cast_possible_truncation, reason = "whole and within 2^53")]
         let whole = value as i64;
         Value::from(whole)
@@ -79,5 +87,15 @@ mod tests {
         assert_eq!(number(-0.0), json!(0));
         assert_eq!(number(0.5), json!(0.5));
         assert_eq!(number(1e300), json!(1e300));
+    }
+
+    #[test]
+    fn every_digit_of_an_exact_whole_number_is_kept() {
+        for power in 0..=53 {
+            let whole = 1_i64 << power;
+            for exact in [whole, whole - 1, -whole] {
+                assert_eq!(number(rounded(exact as f64)), json!(exact));
+            }
+        }
     }
 }

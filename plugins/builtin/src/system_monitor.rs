@@ -178,7 +178,7 @@ fn measure(parts: &[Part], over: Duration) -> Result<Value, sysinfo::Error> {
             sum(NetworkData::total_transmitted).into(),
         );
     }
-    if parts.len() == ALL.len() {
+    if ALL.into_iter().all(wants) {
         out.insert("text".into(), json!(summary(&out)));
     }
     Ok(Value::Object(out))
@@ -335,6 +335,26 @@ mod tests {
             mount: mount.into(),
             total,
             free: total / 2,
+        }
+    }
+
+    #[test]
+    fn the_summary_comes_only_with_all_that_it_speaks_of() {
+        let all = [ALL.as_slice(), &[Part::Network]].concat();
+        let has_summary = |parts: &[Part]| {
+            measure(parts, Duration::ZERO)
+                .unwrap()
+                .get("text")
+                .is_some()
+        };
+        assert!(has_summary(&all));
+        for left_out in ALL {
+            let parts: Vec<Part> = all
+                .iter()
+                .copied()
+                .filter(|part| *part != left_out)
+                .collect();
+            assert!(!has_summary(&parts));
         }
     }
 

@@ -268,7 +268,7 @@ impl Gateway {
     /// name does not inherit them. Works for a stored tool that can no longer be loaded, too.
     ///
     /// # Errors
-    /// [`ApiError::NotFound`], [`ApiError::Conflict`] for a tool of the node itself or of a plugin.
+    /// [`ApiError::NotFound`], [`ApiError::FixedTool`] for a tool of the node itself or of a plugin.
     pub async fn unregister(&self, name: &str) -> Result<Tool, ApiError> {
         let _registering = self.registering.lock().await;
         let name = real_name(name);

@@ -192,20 +192,18 @@ impl McpServers {
         Ok(added.view())
     }
 
-    /// Stops a server and deletes it with its tools and its login.
+    /// Stops a server and deletes it with its tools, their grants and its login.
     ///
     /// # Errors
     /// [`ApiError::NotFound`].
     pub async fn remove(&self, name: &str) -> Result<McpServer, ApiError> {
         let mut servers = self.servers.lock().await;
         let view = servers.get(name).ok_or_else(|| missing(name))?.view();
-        self.store
-            .write(
-                Batch::new()
-                    .document_gone(format!("{SERVERS}{name}"))
-                    .document_gone(format!("{LOGINS}{name}")),
-            )
-            .await?;
+        let batch = Batch::new()
+            .document_gone(format!("{SERVERS}{name}"))
+            .document_gone(format!("{LOGINS}{name}"));
+        let batch = view.tools.iter().fold(batch, Batch::revoke);
+        self.store.write(batch).await?;
         self.host.replace_source(
             &ToolSource::Server {
                 name: name.to_owned(),

@@ -15,7 +15,7 @@ use crate::{
 
 /// Maximum length of an order's reason, in characters.
 pub const MAX_REASON: usize = 300;
-/// Maximum number of twins whose orders are stored; the oldest order is evicted first.
+/// Maximum number of stored orders for single twins; the oldest is evicted first.
 pub const MAX_TARGETS: usize = 4_096;
 
 /// What is ordered.

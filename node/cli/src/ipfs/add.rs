@@ -11,7 +11,10 @@ use clap::Args;
 use futures::{StreamExt, future::BoxFuture, stream};
 use pagi_api::content::{AddFolder, AddedContent, CidProfile, FolderEntry, Keep};
 use serde::Serialize;
-use tokio::time::{Instant, interval_at};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, interval_at},
+};
 
 use super::{CliError, Context, open, progress::Progress};
 use crate::{
@@ -19,8 +22,10 @@ use crate::{
     render,
 };
 
-/// Maximum number of concurrent uploads per folder.
+/// Maximum number of concurrent uploads.
 const AT_ONCE: usize = 8;
+/// Shared by all folders: nested ones would otherwise multiply the limit and run out of file descriptors.
+static UPLOADS: Semaphore = Semaphore::const_new(AT_ONCE);
 /// Maximum nesting depth of folders.
 const MAX_DEPTH: usize = 100;
 /// How often a partial folder is stored with the entries uploaded so far. Nothing is pinned until the upload ends,
@@ -245,6 +250,7 @@ fn folder<C: Fn(u64) + Send + Sync + Clone + 'static>(
                     };
                     let (cid, symlink) = match plan {
                         Plan::File { path, .. } => {
+                            let _turn = UPLOADS.acquire().await;
                             let added = upload(client, &path, &keep, counter).await?;
                             (Some(added.cid), None)
                         }

@@ -338,7 +338,11 @@ async fn what_was_acknowledged_survives_sigkill_during_writes() {
         let mut writers = start_writers(&node.http, round, &twin_id);
         // On a slow disk little is acknowledged in so short a time: further kills come ever later.
         let longer = 1_u32 << (round + 1).saturating_sub(kills);
-        sleep(longer * Duration::from_millis(20) + random.millis(600 * u64::from(longer))).await;
+        sleep(
+            longer * Duration::from_millis(20)
+                + Duration::from_millis(random.below(600 * u64::from(longer))),
+        )
+        .await;
         node.kill().await;
         let mut kept = Ledger::default();
         while let Some(part) = writers.join_next().await {

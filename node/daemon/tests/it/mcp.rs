@@ -73,8 +73,24 @@ async fn the_tools_of_a_real_server_are_used_and_it_is_started_again_after_it_br
     let node = home.start().await;
     assert_eq!(home.json(&["mcp", "list"]).await[0]["name"], "time");
     node.tool("time__convert_time", question).await;
+
+    // Another server of its name does not inherit what was decided about its tools.
+    let tools_of_twin = format!("/tools/{}", node.twin().await);
+    let is_allowed = async || {
+        let tools = node.get(&tools_of_twin).await;
+        let mut tools = tools.as_array().unwrap().iter();
+        let tool = tools.find(|tool| tool["name"] == "time__convert_time");
+        tool.unwrap()["allowed"] == true
+    };
+    let at_first = is_allowed().await;
+    let mut decide = vec!["tool", "allow", "time__convert_time"];
+    decide.extend(at_first.then_some("--deny"));
+    home.json(&decide).await;
+    assert_ne!(is_allowed().await, at_first);
     home.json(&["mcp", "remove", "time"]).await;
     assert_eq!(home.json(&["mcp", "list"]).await, json!([]));
+    home.json(&args).await;
+    assert_eq!(is_allowed().await, at_first);
 }
 
 #[tokio::test]

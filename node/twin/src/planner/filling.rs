@@ -53,7 +53,8 @@ fn sources(
     let properties = tool.parameters.get("properties").and_then(Value::as_object);
     for (name, property) in properties.into_iter().flatten() {
         let is_required = is_required(tool, name);
-        if let Some(mut fill) = source_for(name, property, slots, goal, is_required, ordered) {
+        let is_needed = is_required && !is_own_did(tool, name);
+        if let Some(mut fill) = source_for(name, property, slots, goal, is_needed, ordered) {
             // Remember the whole text, not just an incidental quote or the words after the first one.
             let part = fill == Fill::Slot("quoted".to_owned()) && slots.quotes_in_passing()
                 || fill == Fill::Slot("after".to_owned()) && orders::note(goal).is_some()
@@ -67,7 +68,7 @@ fn sources(
                 fill = Fill::Slot("text".to_owned());
             }
             chosen.insert(name.clone(), fill);
-        } else if is_required && !is_twin_id(name) && !is_own_did(name, property) {
+        } else if is_needed && !is_twin_id(name) {
             lacks.get_or_insert(NoSource { name: name.clone() });
         }
     }
@@ -247,8 +248,7 @@ fn source_for(
     } else if format == "email" || named(&["email"]) {
         slot("email")
     } else if lower == "did" || lower.ends_with("_did") {
-        let named = required && !is_own_did(name, property);
-        slot("did").or_else(|| slot("name").filter(|_| named))
+        slot("did").or_else(|| slot("name").filter(|_| required))
     } else if lower == "cid" || lower.ends_with("_cid") {
         slot("cid")
     } else if lower == "place" {
