@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use pagi_api::{
     ApiError,
     goal::{GoalRequest, GoalStatus, Interaction, ProgressSink},
     messages::SentMessage,
 };
+use pagi_macros::dyn_async;
 use serde::{Deserialize, Serialize};
 
 /// A twin, of this node or of another one in the swarm.
@@ -51,7 +51,7 @@ pub struct Skill {
 }
 
 /// The node that hosts the server.
-#[async_trait]
+#[dyn_async]
 pub trait Host: Send + Sync + 'static {
     /// All twins known. The first one answers at `/a2a`, if it is of this node.
     async fn agents(&self) -> Result<Vec<Agent>, ApiError>;

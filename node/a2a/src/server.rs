@@ -6,13 +6,13 @@ use std::{
 };
 
 use a2a::{A2AError, SendMessageRequest, StreamResponse, TaskState, error_code, methods};
-use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use pagi_api::{
     ApiError, Thing,
     agents::{A2aRequest, A2aResponse, A2aServer},
 };
 use pagi_egress::Outbound;
+use pagi_macros::dyn_async;
 use pagi_messages::SigningIdentity;
 use pagi_policy::Egress;
 use pagi_store::Store;
@@ -359,7 +359,7 @@ fn unknown_twin(error: ApiError) -> A2AError {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl A2aServer for Server {
     async fn public_card(&self, origin: &str) -> Result<Value, ApiError> {
         self.card_of(

@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use a2a::error_code;
-use async_trait::async_trait;
 use pagi_api::{
     ApiError,
     agents::{A2aRequest, A2aResponse, A2aServer},
     goal::{GoalRequest, GoalStatus, Interaction, Progress, ProgressSink},
     messages::SentMessage,
 };
+use pagi_macros::dyn_async;
 use pagi_messages::SigningIdentity;
 use pagi_store::Store;
 use serde_json::{Value, json};
@@ -23,7 +23,7 @@ use crate::{
 /// Says which goals were begun. The goal "hang" never ends; any other is echoed, after a piece of it.
 struct Echo(mpsc::UnboundedSender<GoalRequest>);
 
-#[async_trait]
+#[dyn_async]
 impl Host for Echo {
     async fn agents(&self) -> Result<Vec<Agent>, ApiError> {
         let agent = |id: &str, name: &str, place| Agent {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use async_trait::async_trait;
 use futures::stream::BoxStream;
+use pagi_macros::dyn_async;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -51,7 +51,7 @@ pub enum A2aResponse {
 }
 
 /// The node as an A2A server.
-#[async_trait]
+#[dyn_async]
 pub trait A2aServer: Send + Sync {
     /// The card of its first twin, with only the skills that every node has.
     async fn public_card(&self, origin: &str) -> Result<Value, ApiError>;
@@ -96,7 +96,7 @@ pub struct AddedAgent {
 }
 
 /// The agents that were added to a node.
-#[async_trait]
+#[dyn_async]
 pub trait OtherAgents: Send + Sync {
     /// All of them.
     async fn list(&self) -> Vec<AddedAgent>;

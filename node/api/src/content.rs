@@ -1,7 +1,7 @@
 //! Content by CID: files, folders, pins, CAR files, garbage.
 
-use async_trait::async_trait;
 use futures::stream::BoxStream;
+use pagi_macros::dyn_async;
 use serde::{Deserialize, Serialize};
 
 use crate::error::ApiError;
@@ -181,7 +181,7 @@ pub struct ImportedCar {
 ///
 /// Calls fail with the [`ApiError`] that their route turns into a problem document; what is stored
 /// is durable when a call returns.
-#[async_trait]
+#[dyn_async]
 pub trait Content: Send + Sync + 'static {
     /// Adds a file.
     async fn add_file(&self, body: ByteStream, keep: Keep) -> Result<AddedContent, ApiError>;

@@ -1,6 +1,6 @@
 //! Looking after a node day by day: stopping goals, forgetting, settings, and what models were asked.
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use serde::{Deserialize, Serialize};
 
 use crate::{ApiError, models::NodeModels, schedules::Schedules, updates::Updates};
@@ -42,7 +42,7 @@ pub struct Login {
 }
 
 /// That part of a [`Node`](crate::Node).
-#[async_trait]
+#[dyn_async]
 pub trait Daily: Send + Sync {
     /// Its schedules.
     fn schedules(&self) -> &dyn Schedules;

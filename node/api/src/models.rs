@@ -1,7 +1,7 @@
 //! Language models: what answers a chat request wherever it runs, and the models of a node and its peers.
 
-use async_trait::async_trait;
 use futures::stream::BoxStream;
+use pagi_macros::dyn_async;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -89,7 +89,7 @@ pub struct ModelTrial {
 }
 
 /// The models of a node.
-#[async_trait]
+#[dyn_async]
 pub trait NodeModels: Send + Sync {
     /// Its own, and those of its peers, which are asked now.
     async fn view(&self) -> Result<ModelsView, ApiError>;

@@ -1,7 +1,7 @@
 //! The trait behind the REST routes.
 
-use async_trait::async_trait;
 use futures::stream::BoxStream;
+use pagi_macros::dyn_async;
 use pagi_messages::{Event, EventType};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -78,7 +78,7 @@ pub type EventStream = BoxStream<'static, Result<LoggedEvent, ApiError>>;
 ///
 /// Every call fails with the [`ApiError`] its route turns into a problem document; a write is
 /// acknowledged (returns `Ok`) only when it is durable.
-#[async_trait]
+#[dyn_async]
 pub trait Node: crate::trust::Trust + crate::daily::Daily + ToolAccess + 'static {
     /// The node at a glance.
     async fn info(&self) -> Result<NodeInfo, ApiError>;

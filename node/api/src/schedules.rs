@@ -1,6 +1,6 @@
 //! Goals that run by time or by event.
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use serde::{Deserialize, Serialize};
 
 use crate::ApiError;
@@ -160,7 +160,7 @@ impl Run {
 }
 
 /// The schedules of a node. A change is durable when its call returns.
-#[async_trait]
+#[dyn_async]
 pub trait Schedules: Send + Sync {
     /// Every schedule, the oldest first.
     async fn list(&self) -> Result<Vec<Schedule>, ApiError>;

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -197,7 +197,7 @@ pub struct ServiceRequest {
 }
 
 /// The storage of a node. A change is durable when its call returns.
-#[async_trait]
+#[dyn_async]
 pub trait Storage: Send + Sync {
     /// All that is set up.
     async fn view(&self) -> StorageView;

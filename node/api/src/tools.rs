@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -310,7 +310,7 @@ pub struct SetFolder {
 }
 
 /// The part of a [`Node`](crate::Node) that decides what twins can reach: approvals, rules, MCP servers, folders.
-#[async_trait]
+#[dyn_async]
 pub trait ToolAccess: Send + Sync {
     /// Calls that wait for the user's word, and the rules.
     async fn approvals(&self) -> Result<Approvals, ApiError>;

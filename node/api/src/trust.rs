@@ -1,6 +1,6 @@
 //! Whom to believe and whom to obey: contacts, keys, credentials, reputation, and the kill switch.
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -175,7 +175,7 @@ pub struct ContextView {
 }
 
 /// What the user of a node decides on trust.
-#[async_trait]
+#[dyn_async]
 pub trait Trust: Send + Sync {
     /// Whom a twin listens to.
     async fn contacts(&self, twin_id: &str) -> Result<Contacts, ApiError>;

@@ -1,6 +1,6 @@
 //! Signed updates of the program, through the swarm.
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use serde::{Deserialize, Serialize};
 
 use crate::ApiError;
@@ -75,7 +75,7 @@ pub struct UpdateStatus {
 }
 
 /// The updates of a node. A change is durable when its call returns.
-#[async_trait]
+#[dyn_async]
 pub trait Updates: Send + Sync {
     /// What is known here.
     async fn status(&self) -> Result<UpdateStatus, ApiError>;

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use async_trait::async_trait;
 use clap::Args;
 use pagi_api::swarm::PlaybookCheck;
+use pagi_macros::dyn_async;
 use pagi_store::Store;
 use serde::{Deserialize, Serialize};
 
@@ -120,7 +120,7 @@ pub struct DemoArgs {
 }
 
 /// The operations that need a node's components. The binary that embeds this CLI implements them.
-#[async_trait(?Send)]
+#[dyn_async(local)]
 pub trait NodeProgram {
     /// Runs a node until it is told to stop; `up` also makes a first twin and says what to type next.
     ///

@@ -312,7 +312,7 @@ fn an_empty_option_is_as_good_as_none() {
 /// A program without a node.
 struct NoNode;
 
-#[async_trait::async_trait(?Send)]
+#[pagi_macros::dyn_async(local)]
 impl NodeProgram for NoNode {
     async fn run(&self, _: RunArgs, _: &Context, _: bool) -> anyhow::Result<()> {
         unreachable!("no command here starts a node")

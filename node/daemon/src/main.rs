@@ -9,14 +9,14 @@ mod telemetry;
 
 use std::{path::Path, process::ExitCode};
 
-use async_trait::async_trait;
 use pagi_api::swarm::PlaybookCheck;
 use pagi_cli::{CliError, Context, NodeProgram, RunArgs};
+use pagi_macros::dyn_async;
 use pagi_store::Store;
 
 struct Program;
 
-#[async_trait(?Send)]
+#[dyn_async(local)]
 impl NodeProgram for Program {
     async fn run(&self, args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
         run::run(args, ctx, up).await

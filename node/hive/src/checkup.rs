@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use async_trait::async_trait;
 use cid::Cid;
+use pagi_macros::dyn_async;
 use pagi_playbook::{Dag, Genesis, GenesisError, State, Verification};
 use pagi_store::Store;
 
@@ -22,7 +22,7 @@ use crate::{
 /// A read-only view of the locally stored blocks.
 struct Here<'a>(&'a dyn Content);
 
-#[async_trait]
+#[dyn_async]
 impl Content for Here<'_> {
     async fn put(&self, _: Vec<u8>) -> Result<Cid, NetworkError> {
         Err(NetworkError("a check stores nothing".to_owned()))

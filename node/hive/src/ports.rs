@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use cid::Cid;
+use pagi_macros::dyn_async;
 use pagi_messages::Did;
 use pagi_playbook::{State, evaluation::Report};
 
@@ -17,7 +17,7 @@ pub enum Topic {
 }
 
 /// Gossip to the swarm.
-#[async_trait]
+#[dyn_async]
 pub trait Gossip: Send + Sync {
     /// Publishes signed bytes. Having no peer to send to is not an error.
     ///
@@ -40,7 +40,7 @@ pub trait Gossip: Send + Sync {
 }
 
 /// Blocks by CID.
-#[async_trait]
+#[dyn_async]
 pub trait Content: Send + Sync {
     /// Stores a DAG-CBOR block durably, pinned, and lets the swarm find it.
     ///
@@ -62,7 +62,7 @@ pub trait Content: Send + Sync {
 }
 
 /// Runs a suite of tasks under two playbooks, in a read-only sandbox.
-#[async_trait]
+#[dyn_async]
 pub trait Evaluate: Send + Sync {
     /// How `current` and `candidate` do on the same tasks.
     ///

@@ -8,9 +8,9 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use futures::StreamExt;
 use pagi_api::models::{Completions, ModelFailure, Part, Parts, PeerModels};
+use pagi_macros::dyn_async;
 use pagi_messages::Did;
 use serde_json::Value;
 use tokio::{
@@ -51,7 +51,7 @@ pub struct Lent {
 }
 
 /// The models of the node that lends.
-#[async_trait]
+#[dyn_async]
 pub trait LocalModels: Send + Sync {
     /// The language model that this node runs itself or reaches through a server.
     ///

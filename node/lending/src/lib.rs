@@ -11,7 +11,7 @@ pub mod wire;
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_messages::Did;
 
 pub use borrower::{Borrower, file_range, offer_of};
@@ -21,7 +21,7 @@ pub use lender::{Lender, Lent, LocalModels};
 pub const HEARTBEAT: Duration = Duration::from_millis(400);
 
 /// The transport to other nodes.
-#[async_trait]
+#[dyn_async]
 pub trait Link: Send + Sync {
     /// Sends a request to `node` and returns its reply.
     ///

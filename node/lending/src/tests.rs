@@ -10,9 +10,9 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use pagi_api::models::{Completions, ModelFailure, Part, Parts};
+use pagi_macros::dyn_async;
 use pagi_messages::{Did, SigningIdentity};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
@@ -80,7 +80,7 @@ impl Completions for Model {
 
 struct Local(Arc<Model>);
 
-#[async_trait]
+#[dyn_async]
 impl LocalModels for Local {
     fn lendable(&self) -> Result<Lent, String> {
         Ok(Lent {
@@ -114,7 +114,7 @@ struct Net {
     faults: Mutex<HashMap<Did, Fault>>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Link for Net {
     async fn request(&self, node: &Did, body: Vec<u8>, limit: Duration) -> Result<Vec<u8>, String> {
         let cable = async || {

@@ -11,9 +11,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use async_trait::async_trait;
 use pagi_api::now_ms;
 use pagi_didcomm::{AnyDid, Fate, Forward, Headers, Packing, Party, Receipt, pack};
+use pagi_macros::dyn_async;
 use pagi_mailbox::Lease;
 use pagi_messages::{Did, Request, Signed};
 use pagi_policy::Egress;
@@ -357,7 +357,7 @@ impl SwarmCourier {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Courier for SwarmCourier {
     fn check(&self, url: &str) -> Result<(), String> {
         self.http.check(url)

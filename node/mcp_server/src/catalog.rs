@@ -4,7 +4,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use futures::StreamExt;
 use pagi_api::{
     ApiError, Node, Thing,
@@ -14,6 +13,7 @@ use pagi_api::{
     twins::Twin,
     work::TaskNews,
 };
+use pagi_macros::dyn_async;
 use pagi_playbook::Bullet;
 use rmcp::{
     ErrorData,
@@ -81,7 +81,7 @@ fn schema(tool: &str, required: &[&str]) -> Map<String, Value> {
     schema
 }
 
-#[async_trait]
+#[dyn_async]
 impl Catalog for NodeCatalog {
     fn tools(&self) -> Vec<Tool> {
         TOOLS

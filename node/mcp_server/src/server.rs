@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use rmcp::{
     ErrorData, RoleServer, ServerHandler, ServiceExt,
     model::*,
@@ -26,7 +26,7 @@ const SESSION_IDLE: Duration = Duration::from_secs(24 * 3600);
 const PROGRESS_QUEUE: usize = 64;
 
 /// The tools that a [`Server`] offers.
-#[async_trait]
+#[dyn_async]
 pub trait Catalog: Send + Sync + 'static {
     /// Every tool.
     fn tools(&self) -> Vec<Tool>;

@@ -17,9 +17,9 @@ mod waiting;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use async_trait::async_trait;
 use pagi_api::{ApiError, membership::Membership};
 use pagi_bootstrap::{BootstrapAddress, Invitation, RevocationTarget, SwarmBlock, SwarmKey, wire};
+use pagi_macros::dyn_async;
 use pagi_messages::{Did, Signed, SigningIdentity};
 use pagi_store::Store;
 use pagi_swarm::{GossipMessage, InboundRequest, Swarm};
@@ -55,7 +55,7 @@ pub struct KnownSwarm {
 }
 
 /// Callbacks for changes in which peers receive this node's messages.
-#[async_trait]
+#[dyn_async]
 pub trait Neighbours: Send + Sync {
     /// A member was admitted and receives messages from now on.
     fn listens(&self);

@@ -21,9 +21,9 @@ mod tools;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use cid::Cid;
 use pagi_api::{ApiError, parse_cid};
+use pagi_macros::dyn_async;
 use pagi_messages::Did;
 use serde_json::Value;
 
@@ -34,7 +34,7 @@ pub use self::{
 };
 
 /// What this crate needs from the rest of the node.
-#[async_trait]
+#[dyn_async]
 pub trait Host: Send + Sync + 'static {
     /// Fetches a DAG from `providers` (peer ids or multiaddrs) or anyone else and keeps it durably. Gives its
     /// bytes on disk, or [`ApiError::TooLarge`] beyond `max_bytes`.

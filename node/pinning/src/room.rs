@@ -6,9 +6,9 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use async_trait::async_trait;
 use pagi_api::{ApiError, Thing, now_ms, parse_cid, storage::*};
 use pagi_egress::Outbound;
+use pagi_macros::dyn_async;
 use pagi_messages::{Did, SigningIdentity, Verified};
 use pagi_store::{Batch, Store};
 use serde::{Deserialize, Serialize};
@@ -281,7 +281,7 @@ fn missing(what: Thing, id: &str) -> ApiError {
     ApiError::NotFound { what, id }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Storage for Pinning {
     async fn view(&self) -> StorageView {
         let state = self.state.lock().await;

@@ -218,7 +218,7 @@ mod tests {
 
     struct Nobody;
 
-    #[async_trait::async_trait]
+    #[pagi_macros::dyn_async]
     impl Swarm for Nobody {
         fn has(&self, _: &Did) -> bool {
             true

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_messages::Did;
 
 /// Extracts a message's author and its time by that author's clock (milliseconds since the Unix epoch). Returns
@@ -10,7 +10,7 @@ use pagi_messages::Did;
 pub type Glance = fn(&[u8]) -> Option<(Did, u64)>;
 
 /// The swarm.
-#[async_trait]
+#[dyn_async]
 pub trait Swarm: Send + Sync {
     /// Whether a node belongs to it.
     fn has(&self, node: &Did) -> bool;

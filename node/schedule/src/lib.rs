@@ -11,18 +11,18 @@ mod tests;
 mod trigger;
 mod words;
 
-use async_trait::async_trait;
 use pagi_api::{
     ApiError,
     schedules::{NewSchedule, Run, RunStatus},
 };
+use pagi_macros::dyn_async;
 use pagi_store::Batch;
 
 pub use scheduler::Scheduler;
 pub use words::{appointment, split_goal};
 
 /// What schedules need from the rest of the node.
-#[async_trait]
+#[dyn_async]
 pub trait Host: Send + Sync {
     /// The wall clock, which may jump.
     fn now(&self) -> jiff::Timestamp {

@@ -7,9 +7,9 @@ use std::{
     sync::Arc,
 };
 
-use async_trait::async_trait;
 use jiff::tz::TimeZone;
 use pagi_api::{ApiError, Thing, now_ms, schedules::*};
+use pagi_macros::dyn_async;
 use pagi_messages::{Event, EventType, event::from_unix_ms};
 use pagi_store::{Batch, Store};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -238,7 +238,7 @@ impl Scheduler {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Schedules for Scheduler {
     async fn list(&self) -> Result<Vec<Schedule>, ApiError> {
         Ok(self

@@ -107,7 +107,7 @@ struct Fake {
     goals: AtomicUsize,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Host for Fake {
     fn now(&self) -> Timestamp {
         Timestamp::from_second(self.now.load(SeqCst)).unwrap()

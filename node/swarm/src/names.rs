@@ -7,10 +7,10 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use hickory_resolver::TokioResolver;
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
+use pagi_macros::dyn_async;
 use tokio::sync::OnceCell;
 
 /// Maximum nesting depth of `/dnsaddr` records.
@@ -21,7 +21,7 @@ const MAX_QUESTIONS: usize = 16;
 const MAX_FOUND: usize = 16;
 
 /// A DNS resolver. The system's is used unless another is given, see [`crate::SwarmOptions::resolver`].
-#[async_trait]
+#[dyn_async]
 pub trait Resolver: Send + Sync {
     /// The addresses of a host.
     ///
@@ -42,7 +42,7 @@ pub(crate) struct System {
     texts: OnceCell<TokioResolver>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Resolver for System {
     async fn addresses(&self, host: &str) -> io::Result<Vec<IpAddr>> {
         let found = tokio::net::lookup_host((host, 0)).await?;
@@ -175,7 +175,7 @@ mod tests {
         texts: HashMap<String, Vec<String>>,
     }
 
-    #[async_trait]
+    #[dyn_async]
     impl Resolver for Book {
         async fn addresses(&self, host: &str) -> io::Result<Vec<IpAddr>> {
             let found = self.hosts.get(host).cloned();

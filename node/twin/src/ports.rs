@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use cid::Cid;
 use pagi_didcomm::{AnyDid, Party};
+use pagi_macros::dyn_async;
 use pagi_messages::{Did, Verified};
 use pagi_playbook::{Artifact, State};
 use serde_json::Value;
@@ -16,7 +16,7 @@ use crate::planner::{ToolInfo, answer::CallFailure};
 pub const SCHEDULE_GOAL: &str = "schedule_goal";
 
 /// The tools of the node.
-#[async_trait]
+#[dyn_async]
 pub trait Tools: Send + Sync {
     /// Tools `twin_id` may call, by name.
     async fn catalog(&self, twin_id: &str) -> Vec<ToolInfo>;
@@ -110,7 +110,7 @@ pub struct Adopted {
 }
 
 /// The hive, as far as a mind deals with it.
-#[async_trait]
+#[dyn_async]
 pub trait Collective: Send + Sync {
     /// The playbook in force.
     fn playbook(&self) -> Adopted;
@@ -139,7 +139,7 @@ pub trait Reputation: Send + Sync {
 }
 
 /// Transports packed messages to other nodes.
-#[async_trait]
+#[dyn_async]
 pub trait Courier: Send + Sync {
     /// Whether messages may be posted to `url`, judged by its text alone.
     ///

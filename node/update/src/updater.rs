@@ -8,13 +8,13 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use futures::TryStreamExt;
 use pagi_api::{
     ApiError,
     content::{Content, Fetch},
     updates::*,
 };
+use pagi_macros::dyn_async;
 use pagi_messages::{Did, Release, Signed, SigningIdentity, Verified};
 use sha2::{Digest, Sha256};
 use tokio::{
@@ -32,7 +32,7 @@ const FIRST_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_RETRY_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// What updates need from the swarm.
-#[async_trait]
+#[dyn_async]
 pub trait Peers: Send + Sync {
     /// Tells the swarm of a release.
     async fn announce(&self, release: Signed<Release>);
@@ -189,7 +189,7 @@ impl Updater {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Updates for Updater {
     async fn status(&self) -> Result<UpdateStatus, ApiError> {
         Ok(UpdateStatus {

@@ -1,12 +1,12 @@
 //! What the driver needs of the rest of the node, as small traits.
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_messages::Did;
 use pagi_task::{LocalCapabilities, Outcome, TaskKey};
 use tokio::sync::mpsc;
 
 /// The transport to other nodes.
-#[async_trait]
+#[dyn_async]
 pub trait Wire: Send + Sync {
     /// Publishes signed bytes to every node of the swarm.
     ///
@@ -27,7 +27,7 @@ pub trait Wire: Send + Sync {
 pub struct WireError(pub String);
 
 /// Runs other nodes' goals.
-#[async_trait]
+#[dyn_async]
 pub trait Bench: Send + Sync {
     /// The capabilities that this node offers to others; `None` while it takes no work.
     async fn able(&self) -> Option<LocalCapabilities>;

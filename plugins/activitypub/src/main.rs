@@ -27,8 +27,8 @@ mod tools;
 
 use std::{process::ExitCode, sync::Arc};
 
-use async_trait::async_trait;
 use pagi_bridge::{Bridge, Context, Fault, FaultKind, Tool};
+use pagi_macros::dyn_async;
 use serde_json::Value;
 use tokio::net::TcpListener;
 
@@ -40,7 +40,7 @@ use crate::{
 
 struct ActivityPub(Arc<Site>);
 
-#[async_trait]
+#[dyn_async]
 impl Bridge for ActivityPub {
     const NAME: &'static str = "activitypub";
     const SETTINGS_HELP: &'static str = settings::HELP;

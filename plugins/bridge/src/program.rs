@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, io::IsTerminal, path::PathBuf, process::ExitCode, sync::Arc};
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_policy::Egress;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -28,7 +28,7 @@ pub struct Context {
 }
 
 /// One bridge.
-#[async_trait]
+#[dyn_async]
 pub trait Bridge: Sized + Send + Sync + 'static {
     /// Its name in `pagi plugin install NAME`.
     const NAME: &'static str;

@@ -2,7 +2,7 @@
 
 use crate::HARMLESS;
 use crate::expression::{LONGEST, evaluate};
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_plugin_host::{Caller, NativeTool, ToolError, ToolSpec};
 use serde::Deserialize;
 use serde_json::{Number, Value, json};
@@ -16,7 +16,7 @@ struct Parameters {
     expression: String,
 }
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for Calculator {
     fn spec(&self) -> ToolSpec {
         ToolSpec::native(

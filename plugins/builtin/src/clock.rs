@@ -1,10 +1,10 @@
 //! The `clock` tool: the date and the time of day, here or elsewhere.
 
-use async_trait::async_trait;
 use jiff::{
     Timestamp, ZonedDateTime,
     tz::{self, TimeZone},
 };
+use pagi_macros::dyn_async;
 use pagi_plugin_host::{Caller, NativeTool, ToolError, ToolSpec};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ struct Parameters {
     place: Option<String>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for Clock {
     fn spec(&self) -> ToolSpec {
         ToolSpec::native(

@@ -1,6 +1,6 @@
 //! The `fetch_url` tool: a web page as readable text.
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_plugin_host::{Annotations, Caller, NativeTool, ToolError, ToolSpec, Web};
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ const LINE_WIDTH: usize = 200;
 #[derive(Debug)]
 pub struct FetchUrl(pub Web);
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for FetchUrl {
     fn spec(&self) -> ToolSpec {
         let parameters = json!({"type": "object", "required": ["url"], "properties": {

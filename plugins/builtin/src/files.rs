@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
 };
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_plugin_host::{Annotations, Caller, NativeTool, ToolError, ToolSpec};
 use serde_json::{Value, json};
 
@@ -162,7 +162,7 @@ struct FileTool {
     run: Run,
 }
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for FileTool {
     fn spec(&self) -> ToolSpec {
         self.spec.clone()

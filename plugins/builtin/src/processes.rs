@@ -1,6 +1,6 @@
 //! The `list_processes` tool.
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_plugin_host::{Caller, NativeTool, ToolError, ToolSpec};
 use serde_json::{Value, json};
 use sysinfo::{MINIMUM_CPU_UPDATE_INTERVAL, ProcessRefreshKind, ProcessesToUpdate, System};
@@ -12,7 +12,7 @@ use crate::{HARMLESS, REQUESTS, blocking};
 #[derive(Debug)]
 pub struct ListProcesses;
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for ListProcesses {
     fn spec(&self) -> ToolSpec {
         let parameters = json!({"type": "object", "properties": {

@@ -1,7 +1,7 @@
 //! The `system_monitor` tool: how busy and how full this machine is.
 
 use crate::HARMLESS;
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_plugin_host::{Caller, NativeTool, ToolError, ToolSpec};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -61,7 +61,7 @@ struct Parameters {
     duration_seconds: u64,
 }
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for SystemMonitor {
     fn spec(&self) -> ToolSpec {
         let parts = ["cpu", "memory", "disk", "load", "processes", "network"];

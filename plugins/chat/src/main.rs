@@ -14,9 +14,9 @@ mod words;
 
 use std::{process::ExitCode, sync::Arc};
 
-use async_trait::async_trait;
 use pagi_bridge::{Bridge, Context, Fault, FaultKind, Tool};
 use pagi_egress::Outbound;
+use pagi_macros::dyn_async;
 use serde_json::{Value, json};
 
 use crate::{disk::Ledger, matrix::Homeserver, settings::Settings, tasks::Link};
@@ -25,7 +25,7 @@ const STATUS: &str = "chat_status";
 
 struct Chat(Arc<Link>);
 
-#[async_trait]
+#[dyn_async]
 impl Bridge for Chat {
     const NAME: &'static str = "chat";
     const SETTINGS_HELP: &'static str = settings::HELP;

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use pagi_a2a::client::{ClientError, Outcome, RemoteAgent};
 use pagi_api::{
     ApiError, Thing,
@@ -10,6 +9,7 @@ use pagi_api::{
     now_text,
 };
 use pagi_egress::{Outbound, WebError};
+use pagi_macros::dyn_async;
 use pagi_plugin_host::{
     Annotations, Caller, Example, NativeTool, ToolError, ToolHost, ToolSource, ToolSpec,
 };
@@ -129,7 +129,7 @@ impl Agents {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl OtherAgents for Agents {
     async fn list(&self) -> Vec<AddedAgent> {
         let agents = self.agents.lock().await;
@@ -205,7 +205,7 @@ struct AgentTool {
     needs: Arc<dyn ServerNeeds>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for AgentTool {
     fn spec(&self) -> ToolSpec {
         let (agent, spoken) = (&self.agent, self.name.replace('_', " "));

@@ -12,12 +12,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use async_trait::async_trait;
 use pagi_api::{ApiError, now_text, tools::Plugin};
 use pagi_bridge::{
     Fault, FaultKind,
     wire::{Ready, Start, VERSION},
 };
+use pagi_macros::dyn_async;
 use pagi_plugin_host::{
     Annotations, Caller, Example, NativeTool, ToolError, ToolHost, ToolSource, ToolSpec,
 };
@@ -352,7 +352,7 @@ struct BridgeTool {
     calls: mpsc::Sender<Call>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for BridgeTool {
     fn spec(&self) -> ToolSpec {
         let tool = &self.tool;

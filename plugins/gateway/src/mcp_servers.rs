@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
-use async_trait::async_trait;
 use pagi_api::{
     ApiError, Thing,
     approvals::Question,
     mcp::{AddMcpServer, Launch, McpServer},
 };
+use pagi_macros::dyn_async;
 use pagi_mcp::{Described, Host, Server, tool};
 use pagi_plugin_host::{ToolError, ToolHost, ToolSource};
 use pagi_store::{Batch, Store};
@@ -22,7 +22,7 @@ const SERVERS: &str = "mcp/";
 const LOGINS: &str = "mcp_logins/";
 
 /// What servers need from other parts of the node.
-#[async_trait]
+#[dyn_async]
 pub trait ServerNeeds: Send + Sync {
     /// Asks the user; `None` if they decline or do not answer.
     async fn ask(&self, server: &str, question: Question) -> Option<Value>;
@@ -253,7 +253,7 @@ impl McpServers {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Host for McpServers {
     fn data_dir(&self) -> PathBuf {
         self.data_dir.clone()

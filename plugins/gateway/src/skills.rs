@@ -5,8 +5,8 @@ use std::{
     sync::Arc,
 };
 
-use async_trait::async_trait;
 use pagi_builtin_tools::{Folders, part_of};
+use pagi_macros::dyn_async;
 use pagi_plugin_host::{
     Annotations, Caller, NativeTool, ToolError, ToolSource, ToolSpec, run_program,
 };
@@ -62,7 +62,7 @@ impl Gateway {
 
 struct ReadSkill(Skill);
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for ReadSkill {
     fn spec(&self) -> ToolSpec {
         let parameters = json!({"type": "object", "properties": {
@@ -98,7 +98,7 @@ struct RunScript {
     folders: Folders,
 }
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for RunScript {
     fn spec(&self) -> ToolSpec {
         let parameters = json!({"type": "object", "required": ["skill", "script"], "properties": {

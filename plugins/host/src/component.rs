@@ -10,8 +10,8 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use pagi_api::tools::Powers;
+use pagi_macros::dyn_async;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tokio::{io::AsyncReadExt, sync::Mutex};
@@ -256,7 +256,7 @@ impl ComponentPlugin {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Runner for ComponentPlugin {
     async fn run(
         &self,

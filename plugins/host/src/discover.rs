@@ -10,7 +10,7 @@ use crate::wasm::RegisteredTool;
 use crate::{
     Caller, NativeTool, component::is_component, error::excerpt, library, process::ProcessPlugin,
 };
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -337,7 +337,7 @@ async fn module_path(folder: &Path, inside: &Path) -> Result<PathBuf, ToolError>
 }
 
 /// A component or a program, which runs all tools of a plugin.
-#[async_trait]
+#[dyn_async]
 pub(crate) trait Runner: Send + Sync {
     /// Returns the result of `tool` as JSON text.
     async fn run(
@@ -354,7 +354,7 @@ struct PluginTool {
     touches: Vec<String>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for PluginTool {
     fn spec(&self) -> ToolSpec {
         self.spec.clone()

@@ -7,8 +7,8 @@ use std::{
     process::Stdio,
 };
 
-use async_trait::async_trait;
 use pagi_api::tools::Powers;
+use pagi_macros::dyn_async;
 use pagi_sandbox::{ProcessGroup, Sandbox, StderrTail};
 use serde_json::Value;
 use tokio::{
@@ -40,7 +40,7 @@ pub(crate) struct ProcessPlugin {
     pub(crate) data_dir: Option<PathBuf>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Runner for ProcessPlugin {
     async fn run(&self, _: &Caller, tool: &str, parameters: &Value) -> Result<Vec<u8>, ToolError> {
         let mut command = pagi_sandbox::command(&self.program);

@@ -1,8 +1,8 @@
 //! The public description of a tool, and the rules for its name, address and endpoint.
 
 use crate::ToolError;
-use async_trait::async_trait;
 use pagi_api::tools::Examples;
+use pagi_macros::dyn_async;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use url::Url;
@@ -157,7 +157,7 @@ impl Caller {
 }
 
 /// A tool written in Rust as part of the node.
-#[async_trait]
+#[dyn_async]
 pub trait NativeTool: Send + Sync {
     /// The spec to register. Called once.
     fn spec(&self) -> ToolSpec;

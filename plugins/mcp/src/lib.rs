@@ -13,15 +13,15 @@ mod tool;
 
 use std::{path::PathBuf, sync::Arc};
 
-use async_trait::async_trait;
 use pagi_api::approvals::Question;
+use pagi_macros::dyn_async;
 use pagi_plugin_host::ToolError;
 use serde_json::Value;
 pub use server::Server;
 pub use tool::{Described, tool};
 
 /// What a server's client needs from the node.
-#[async_trait]
+#[dyn_async]
 pub trait Host: Send + Sync {
     /// The node's data directory, which servers may not read.
     fn data_dir(&self) -> PathBuf;

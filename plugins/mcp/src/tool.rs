@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_plugin_host::{Annotations, Caller, NativeTool, ToolError, ToolSource, ToolSpec};
 use rmcp::model::{
     CallToolRequestParams, GetPromptRequestParams, PaginatedRequestParams,
@@ -82,7 +82,7 @@ struct OfServer {
     described: Described,
 }
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for OfServer {
     fn spec(&self) -> ToolSpec {
         let server = self.server.name();

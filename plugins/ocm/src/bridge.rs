@@ -2,10 +2,10 @@
 
 use std::{path::PathBuf, sync::Arc};
 
-use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt, stream};
 use pagi_api::swarm::PlaybookView;
 use pagi_bridge::{Bridge, Context, Fault, FaultKind, Node, Tool};
+use pagi_macros::dyn_async;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
@@ -37,7 +37,7 @@ pub struct Ocm {
     driver: Arc<Driver>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Bridge for Ocm {
     const NAME: &'static str = "ocm";
     const SETTINGS_HELP: &'static str = "\

@@ -1,12 +1,12 @@
 //! Approvals, MCP servers and folders of the node in memory.
 
-use async_trait::async_trait;
 use pagi_api::{ApiError, approvals::*, mcp::*, tools::*};
+use pagi_macros::dyn_async;
 use serde_json::{Value, json};
 
 use crate::fake_node::{FakeNode, shape};
 
-#[async_trait]
+#[dyn_async]
 impl ToolAccess for FakeNode {
     async fn mcp_servers(&self) -> Result<Vec<McpServer>, ApiError> {
         Ok(Vec::new())

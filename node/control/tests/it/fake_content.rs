@@ -1,6 +1,5 @@
 //! The fake node's content: it counts what is uploaded, and keeps nothing.
 
-use async_trait::async_trait;
 use futures::StreamExt as _;
 use pagi_api::{
     ApiError,
@@ -9,6 +8,7 @@ use pagi_api::{
         ImportedCar, Keep, Listing, PinView,
     },
 };
+use pagi_macros::dyn_async;
 
 pub struct Counting;
 
@@ -16,7 +16,7 @@ fn none<T>() -> Result<T, ApiError> {
     Err(ApiError::Unavailable("this node keeps no content".into()))
 }
 
-#[async_trait]
+#[dyn_async]
 impl Content for Counting {
     async fn add_file(&self, mut body: ByteStream, keep: Keep) -> Result<AddedContent, ApiError> {
         let mut bytes = 0;

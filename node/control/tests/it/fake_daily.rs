@@ -1,11 +1,11 @@
 //! Schedules and settings of the node in memory.
 
-use async_trait::async_trait;
 use pagi_api::{ApiError, daily::*, models::*, schedules::*, updates::*};
+use pagi_macros::dyn_async;
 
 use crate::fake_node::FakeNode;
 
-#[async_trait]
+#[dyn_async]
 impl Daily for FakeNode {
     fn schedules(&self) -> &dyn Schedules {
         self
@@ -30,7 +30,7 @@ impl Daily for FakeNode {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Schedules for FakeNode {
     async fn list(&self) -> Result<Vec<Schedule>, ApiError> {
         Ok(Default::default())
@@ -49,7 +49,7 @@ impl Schedules for FakeNode {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Updates for FakeNode {
     async fn status(&self) -> Result<UpdateStatus, ApiError> {
         Ok(Default::default())
@@ -71,7 +71,7 @@ impl Updates for FakeNode {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl NodeModels for FakeNode {
     async fn view(&self) -> Result<ModelsView, ApiError> {
         Ok(Default::default())

@@ -8,13 +8,13 @@ use std::sync::{
     atomic::{AtomicBool, AtomicUsize, Ordering},
 };
 
-use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use pagi_api::{
     ApiError, EventFilter, EventStream, LoggedEvent, Node, PublishEvent, PublishedEvent, Thing,
     Violation, content::Content, goal::*, membership::*, messages::*, swarm::*, tools::*, twins::*,
     work::*,
 };
+use pagi_macros::dyn_async;
 use pagi_messages::{Event, EventType, event::from_unix_ms};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -1,6 +1,5 @@
 //! The fake node's word on whom to believe and whom to obey.
 
-use async_trait::async_trait;
 use pagi_api::{
     ApiError, Node,
     messages::{ChangeContacts, Contacts},
@@ -9,6 +8,7 @@ use pagi_api::{
         RotatedKey, Trust,
     },
 };
+use pagi_macros::dyn_async;
 use serde_json::{Value, json};
 
 use crate::fake_node::{FakeNode, shape};
@@ -24,7 +24,7 @@ fn context(url: &str) -> ContextView {
     shape(json!({"id": "c1", "url": url, "bytes": 2}))
 }
 
-#[async_trait]
+#[dyn_async]
 impl Trust for FakeNode {
     async fn contacts(&self, twin_id: &str) -> Result<Contacts, ApiError> {
         self.twin(twin_id).await?;

@@ -5,7 +5,6 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use pagi_a2a::{Agent, Host, Place, Server, Skill};
 use pagi_api::{
     ApiError,
@@ -15,6 +14,7 @@ use pagi_api::{
     schedules::RunStatus,
     twins::Twin,
 };
+use pagi_macros::dyn_async;
 use pagi_plugin_host::ToolSource;
 use pagi_twin::{Engine, Mind};
 
@@ -46,7 +46,7 @@ impl Twins {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Host for Twins {
     async fn agents(&self) -> Result<Vec<Agent>, ApiError> {
         let own = self.mind.twins()?.into_iter();

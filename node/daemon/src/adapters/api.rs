@@ -9,13 +9,13 @@ mod trust;
 
 use std::{sync::Arc, time::Instant};
 
-use async_trait::async_trait;
 use futures::StreamExt;
 use pagi_api::{
     ApiError, EventFilter, EventStream, LoggedEvent, Node, PublishEvent, PublishedEvent, Thing,
     goal::*, membership::*, messages::*, parse_cid, swarm::*, tools::*, twins::*, work::*,
 };
 use pagi_hive::{Hive, review};
+use pagi_macros::dyn_async;
 use pagi_mail::MailboxServer;
 use pagi_membership::{Gate, targets};
 use pagi_messages::{ArtifactStatus, Event, EventType, SigningIdentity, event::in_utc};
@@ -70,7 +70,7 @@ pub struct PagiNode {
     pub(super) banning: tokio::sync::Mutex<()>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Node for PagiNode {
     async fn info(&self) -> Result<NodeInfo, ApiError> {
         self.glance().await

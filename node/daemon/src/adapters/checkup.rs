@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use async_trait::async_trait;
 use cid::Cid;
 use pagi_api::swarm::PlaybookCheck;
 use pagi_hive::{
     HiveError, checkup,
     ports::{Content, FetchError, NetworkError},
 };
+use pagi_macros::dyn_async;
 use pagi_playbook::{Genesis, Verification};
 use pagi_store::Store;
 
@@ -17,7 +17,7 @@ use pagi_cli::{CliError, config::Config, swarms};
 /// The blocks in a data directory.
 struct OnDisk(PathBuf);
 
-#[async_trait]
+#[dyn_async]
 impl Content for OnDisk {
     async fn put(&self, _: Vec<u8>) -> Result<Cid, NetworkError> {
         Err(NetworkError("the node does not run".to_owned()))

@@ -5,11 +5,11 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use cid::Cid;
 use futures::{StreamExt, TryStreamExt};
 use pagi_api::{ApiError, Thing, content::*, parse_cid};
 use pagi_hive::Hive;
+use pagi_macros::dyn_async;
 use pagi_messages::event::{from_unix_ms, rfc3339};
 use pagi_store::Store;
 use pagi_swarm::{
@@ -118,7 +118,7 @@ struct Fetcher {
     asked: Mutex<Option<String>>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl BlockSource for Fetcher {
     async fn block(&self, cid: &Cid) -> Result<Vec<u8>, SwarmError> {
         if let Some(block) = self.swarm.local_block(cid).await? {
@@ -208,7 +208,7 @@ pub(super) fn content_error(error: ContentError) -> ApiError {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Content for ContentNode {
     async fn add_file(&self, body: ByteStream, keep: Keep) -> Result<AddedContent, ApiError> {
         let pin = keep.pin.then_some(keep.name);

@@ -10,8 +10,8 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use pagi_hive::ports::{Evaluate, EvaluateError};
+use pagi_macros::dyn_async;
 use pagi_playbook::{
     State,
     evaluation::{Report, Suite, threshold},
@@ -171,7 +171,7 @@ impl Sandbox {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Evaluate for Sandbox {
     async fn evaluate(
         &self,

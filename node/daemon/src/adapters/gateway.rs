@@ -2,13 +2,13 @@
 
 use std::ops::Deref;
 
-use async_trait::async_trait;
 use pagi_api::{
     approvals::Question,
     content::{Content, Keep},
 };
 use pagi_builtin_tools::FILE_TOOLS;
 use pagi_gateway::{RUN_SCRIPT, real_name};
+use pagi_macros::dyn_async;
 use pagi_plugin_host::{ToolSource, ToolSpec};
 use pagi_twin::{
     planner::{ToolInfo, answer::CallFailure, is_question, parts::only_asks},
@@ -54,7 +54,7 @@ fn needs_model(spec: &ToolSpec) -> bool {
         || super::swarm_tools::NAMES.contains(&spec.name.as_str())
 }
 
-#[async_trait]
+#[dyn_async]
 impl Tools for Gateway {
     async fn catalog(&self, twin_id: &str) -> Vec<ToolInfo> {
         let has_folders = !self.folders().is_empty();
@@ -147,7 +147,7 @@ pub(super) fn info(spec: ToolSpec) -> ToolInfo {
 /// The user and the file store, as MCP servers need them.
 pub(super) struct ForServers(pub pagi_twin::Mind, pub ContentNode);
 
-#[async_trait]
+#[dyn_async]
 impl pagi_gateway::ServerNeeds for ForServers {
     async fn ask(&self, server: &str, question: Question) -> Option<Value> {
         self.0.ask_question(server, question).await

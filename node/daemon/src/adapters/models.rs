@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use pagi_api::{
     ApiError,
     models::{ModelTrial, ModelsView, NodeModels},
@@ -15,6 +14,7 @@ use pagi_api::{
 use pagi_cli::{CliError, config::Config};
 use pagi_inference::ChatModel;
 use pagi_lending::{Borrower, Lender, Lent, Link, LocalModels};
+use pagi_macros::dyn_async;
 use pagi_messages::{Did, Request};
 use pagi_swarm::Swarm;
 use pagi_twin::{Engine, Mind};
@@ -86,7 +86,7 @@ impl ModelRoom {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl NodeModels for ModelRoom {
     async fn view(&self) -> Result<ModelsView, ApiError> {
         let nodes = self.link.connected().await;
@@ -142,7 +142,7 @@ impl SwarmLink {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Link for SwarmLink {
     async fn request(
         &self,
@@ -165,7 +165,7 @@ impl Link for SwarmLink {
 
 struct OwnModels(Mind);
 
-#[async_trait]
+#[dyn_async]
 impl LocalModels for OwnModels {
     fn lendable(&self) -> Result<Lent, String> {
         let model = self

@@ -5,13 +5,13 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use cid::Cid;
 use pagi_api::now_ms;
 use pagi_hive::{
     Hive, HiveError, Judgement,
     ports::{Content, FetchError, Gossip, NetworkError, Topic},
 };
+use pagi_macros::dyn_async;
 use pagi_membership::{Gate, Neighbours};
 use pagi_messages::{Did, Verified};
 use pagi_playbook::Artifact;
@@ -81,7 +81,7 @@ pub fn failed(error: impl std::fmt::Display) -> NetworkError {
     NetworkError(error.to_string())
 }
 
-#[async_trait]
+#[dyn_async]
 impl Gossip for Network {
     async fn publish(&self, topic: Topic, data: Vec<u8>) -> Result<(), NetworkError> {
         if topic == Topic::Coordination {
@@ -119,7 +119,7 @@ impl Gossip for Network {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Content for Network {
     async fn put(&self, block: Vec<u8>) -> Result<Cid, NetworkError> {
         let cid = self.swarm.put_block(block, true).await.map_err(failed)?;
@@ -158,7 +158,7 @@ impl pagi_mail::Directory for HivePort {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Neighbours for HivePort {
     fn listens(&self) {
         self.0.peer_listens();
@@ -169,7 +169,7 @@ impl Neighbours for HivePort {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Collective for HivePort {
     fn playbook(&self) -> Adopted {
         let snapshot = self.0.playbook();
@@ -202,7 +202,7 @@ pub struct Members {
     pub gate: Gate,
 }
 
-#[async_trait]
+#[dyn_async]
 impl pagi_replication::Swarm for Members {
     fn has(&self, node: &Did) -> bool {
         self.gate.has(node)

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use pagi_api::{
     now_ms,
     twins::{AppendMemory, Twin},
 };
 use pagi_hive::{Hive, git::Bridge};
+use pagi_macros::dyn_async;
 use pagi_messages::{Did, SigningIdentity, Verified, to_dag_cbor};
 use pagi_playbook::{Artifact, Bullet, Delta, Evidence, document, parse_toml, update};
 use pagi_plugin_host::{Annotations, Caller, NativeTool, ToolError, ToolSpec};
@@ -29,7 +29,7 @@ pub(super) struct Native {
     run: Box<Run>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for Native {
     fn spec(&self) -> ToolSpec {
         self.spec.clone()

@@ -2,10 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use cid::Cid;
 use pagi_api::{ApiError, content::CidProfile};
 use pagi_hive::Hive;
+use pagi_macros::dyn_async;
 use pagi_messages::{Did, Request};
 use pagi_pinning::{Host, Pinning, TOOLS};
 use pagi_plugin_host::Annotations;
@@ -26,7 +26,7 @@ pub(super) struct Rooms {
     pub gateway: Arc<Gateway>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Host for Rooms {
     async fn hold(&self, root: Cid, providers: &[String], max_bytes: u64) -> Result<u64, ApiError> {
         let held = self.swarm.hold_dag(root, providers, max_bytes).await;

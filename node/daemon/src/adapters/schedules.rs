@@ -6,9 +6,9 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use pagi_api::{ApiError, schedules::*};
 use pagi_gateway::api_error;
+use pagi_macros::dyn_async;
 use pagi_messages::Did;
 use pagi_plugin_host::Web;
 use pagi_schedule::{Host, Scheduler};
@@ -79,7 +79,7 @@ fn schedule_goal(scheduler: Arc<Scheduler>) -> Native {
     )
 }
 
-#[async_trait]
+#[dyn_async]
 impl Host for Rooms {
     async fn check(&self, spec: &mut NewSchedule) -> Result<(), ApiError> {
         if spec.twin_id.is_empty() {

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
 use pagi_api::updates::Updates;
+use pagi_macros::dyn_async;
 use pagi_messages::{Notice, Release, Signed};
 use pagi_update::{Peers, Updater};
 use serde_json::json;
@@ -19,7 +19,7 @@ const PEERS_ASKED: usize = 8;
 
 pub(super) struct BoardPeers(pub(super) Weak<Board>);
 
-#[async_trait]
+#[dyn_async]
 impl Peers for BoardPeers {
     async fn announce(&self, release: Signed<Release>) {
         if let Some(board) = self.0.upgrade() {

@@ -6,7 +6,6 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use async_trait::async_trait;
 use pagi_api::{
     ApiError, Thing,
     goal::{
@@ -17,6 +16,7 @@ use pagi_api::{
 };
 use pagi_cli::config::WorkSection;
 use pagi_hive::Hive;
+use pagi_macros::dyn_async;
 use pagi_messages::{Did, Request};
 use pagi_swarm::{InboundRequest, Swarm};
 use pagi_task::{LocalCapabilities, MAX_SUMMARY_BYTES, Outcome, Refusal, TaskId, TaskSpec};
@@ -54,7 +54,7 @@ pub struct TaskWire {
     pub topic: String,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Wire for TaskWire {
     async fn gossip(&self, data: Vec<u8>) -> Result<(), WireError> {
         let published = self.swarm.publish(&self.topic, data).await;
@@ -95,7 +95,7 @@ pub struct TaskBench {
     pub section: WorkSection,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Bench for TaskBench {
     async fn able(&self) -> Option<LocalCapabilities> {
         if !self.section.accept || self.section.max_parallel == 0 {

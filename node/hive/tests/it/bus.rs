@@ -7,7 +7,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use async_trait::async_trait;
 use cid::Cid;
 use pagi_election::Config;
 use pagi_hive::{
@@ -15,6 +14,7 @@ use pagi_hive::{
     fetch_queue::Patience,
     ports::{Content, Evaluate, EvaluateError, FetchError, Gossip, NetworkError, Topic},
 };
+use pagi_macros::dyn_async;
 use pagi_messages::{
     ArtifactReason, ArtifactStatus, Capabilities, Did, Gate, SigningIdentity, TwinPresence,
     Verified, cid_of,
@@ -235,7 +235,7 @@ struct Line {
     peer: String,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Gossip for Line {
     async fn publish(&self, topic: Topic, data: Vec<u8>) -> Result<(), NetworkError> {
         if self.bus.state(|state| state.stuck.contains(&self.peer)) {
@@ -276,7 +276,7 @@ pub const ENDLESS: &str = "endless";
 const SUITE: &str = "{\"goal\":\"disk\",\"tools\":[\"system_monitor\"]}\n\
     {\"goal\":\"sum\",\"tools\":[\"calculator\"]}";
 
-#[async_trait]
+#[dyn_async]
 impl Evaluate for Judge {
     async fn evaluate(
         &self,
@@ -312,7 +312,7 @@ impl Evaluate for Judge {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Content for Line {
     async fn put(&self, block: Vec<u8>) -> Result<Cid, NetworkError> {
         if self.bus.state(|state| state.full.contains(&self.peer)) {

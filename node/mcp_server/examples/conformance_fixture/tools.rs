@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::future::try_join_all;
+use pagi_macros::dyn_async;
 use pagi_mcp_server::{Call, Catalog};
 use rmcp::model::{CallToolResult, Tool};
 use serde_json::{Value, json};
@@ -106,7 +106,7 @@ async fn confirm(call: &Call, keys: &[&str]) -> Reply<Value> {
     Ok(text(&Value::from(answers.await?).to_string()))
 }
 
-#[async_trait]
+#[dyn_async]
 impl Catalog for TestTools {
     fn tools(&self) -> Vec<Tool> {
         self.0.clone()

@@ -3,9 +3,9 @@
 
 use std::{collections::HashSet, path::PathBuf, sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use cid::Cid;
 use futures::future::join_all;
+use pagi_macros::dyn_async;
 use pagi_messages::Did;
 
 use super::{
@@ -25,7 +25,7 @@ const FIND_TIME: Duration = Duration::from_secs(3);
 /// Blocks from the network, from these peers first.
 struct Named(Swarm, Vec<String>);
 
-#[async_trait]
+#[dyn_async]
 impl BlockSource for Named {
     async fn block(&self, cid: &Cid) -> Result<Vec<u8>, SwarmError> {
         self.0.get_block(cid, &self.1, BLOCK_TIME).await

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use cid::Cid;
+use pagi_macros::dyn_async;
 
 use super::build::{FileBuilder, Made, folder, symlink};
 use super::car::{self, Part};
@@ -64,7 +64,7 @@ pub fn car_of_folder(files: &[(&str, &[&[u8]])], spread: bool) -> Option<Vec<u8>
 #[derive(Clone)]
 struct Held(Arc<BTreeMap<Cid, Vec<u8>>>);
 
-#[async_trait]
+#[dyn_async]
 impl BlockSource for Held {
     async fn block(&self, cid: &Cid) -> Result<Vec<u8>, SwarmError> {
         self.0.get(cid).cloned().ok_or(SwarmError::NotFound(*cid))

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use cid::Cid;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
+use pagi_macros::dyn_async;
 use rust_ipfs::Block;
 use rust_ipfs::repo::PinMode;
 use serde::Serialize;
@@ -45,7 +45,7 @@ pub struct Imported {
 #[derive(Clone, Debug)]
 struct Local(Swarm);
 
-#[async_trait]
+#[dyn_async]
 impl BlockSource for Local {
     async fn block(&self, cid: &Cid) -> Result<Vec<u8>, SwarmError> {
         let block = self.0.local_block(cid).await?;

@@ -3,9 +3,9 @@
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use cid::Cid;
 use ipld_core::ipld::Ipld;
+use pagi_macros::dyn_async;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::dagpb::{DAG_CBOR, DAG_PB, Node, RAW};
@@ -20,7 +20,7 @@ const MAX_BLOCK: u64 = 2 * 1024 * 1024;
 const MAX_WAITING: usize = 1_000_000;
 
 /// Where blocks come from.
-#[async_trait]
+#[dyn_async]
 pub trait BlockSource: Send + Sync + 'static {
     /// The block of `cid`, its bytes checked against it.
     ///

@@ -20,7 +20,7 @@ const CHUNK: usize = 256 * 1024;
 /// Blocks from the network.
 struct Network(Swarm);
 
-#[async_trait::async_trait]
+#[pagi_macros::dyn_async]
 impl BlockSource for Network {
     async fn block(&self, cid: &Cid) -> Result<Vec<u8>, SwarmError> {
         self.0.get_block(cid, &[], DEADLINE).await

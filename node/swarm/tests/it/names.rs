@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_messages::{Did, SigningIdentity};
 use pagi_swarm::{Resolver, SwarmOptions};
 
@@ -21,7 +21,7 @@ struct Book {
     asked: Mutex<usize>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Resolver for Book {
     async fn addresses(&self, host: &str) -> io::Result<Vec<IpAddr>> {
         *self.asked.lock().unwrap() += 1;

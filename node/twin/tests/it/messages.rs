@@ -17,7 +17,6 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use pagi_api::{
     messages::{ChangeContacts, Protection, ReceivedMessage, SendMessage, SentMessage},
@@ -28,6 +27,7 @@ use pagi_didcomm::{
     Attachment, AttachmentData, BasicMessage, Fate, Headers, Limits, Message, Packing, Receipt,
     TrustPing, pack, unpack,
 };
+use pagi_macros::dyn_async;
 use pagi_messages::{Action, Did, EventType, RotationStatement, SigningIdentity};
 use pagi_policy::EthicsConfig;
 use pagi_store::{Batch, EventFilter, InboxMessage, OutboxMessage};
@@ -76,7 +76,7 @@ impl Told {
     }
 }
 
-#[async_trait]
+#[dyn_async]
 impl Courier for Told {
     fn check(&self, _: &str) -> Result<(), String> {
         Ok(())

@@ -6,10 +6,10 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use async_trait::async_trait;
 use cid::Cid;
 use pagi_api::twins::CreateTwin;
 use pagi_didcomm::{AnyDid, Party};
+use pagi_macros::dyn_async;
 use pagi_messages::{Action, Did, Order, Rank, SigningIdentity, Verified};
 use pagi_playbook::{Artifact, Dag, Genesis, Limits, Merged, block, validate_artifact};
 use pagi_policy::EthicsConfig;
@@ -50,7 +50,7 @@ pub async fn order(mind: &Mind, action: Action, at_ms: u64) {
     mind.obey(order, "test", rank).await.unwrap();
 }
 
-#[async_trait]
+#[dyn_async]
 impl Tools for Toolbox {
     fn facts(&self, name: &str, _: &Value) -> Option<pagi_twin::ports::CallFacts> {
         use pagi_twin::ports::{CallFacts, Risk};
@@ -178,7 +178,7 @@ pub struct LoneHive {
     pub published: Mutex<Vec<Verified<Artifact>>>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Collective for LoneHive {
     fn playbook(&self) -> Adopted {
         let dag = self.dag.lock().unwrap();
@@ -220,7 +220,7 @@ pub struct Postman {
     pub reached: Mutex<Vec<String>>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Courier for Postman {
     fn check(&self, url: &str) -> Result<(), String> {
         if url.starts_with("http") {

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_messages::{Did, SigningIdentity};
 use pagi_store::{Store, StoreLimits};
 use pagi_task::{Config, LocalCapabilities, Outcome, TaskId, TaskSpec};
@@ -35,7 +35,7 @@ struct Link {
     from: Did,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Wire for Link {
     async fn gossip(&self, data: Vec<u8>) -> Result<(), WireError> {
         let nodes = self.net.nodes.lock().unwrap().clone();
@@ -90,7 +90,7 @@ struct Desk {
     outcome: watch::Receiver<Option<Outcome>>,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Bench for Desk {
     async fn able(&self) -> Option<LocalCapabilities> {
         (!self.capabilities.is_empty()).then(|| LocalCapabilities {

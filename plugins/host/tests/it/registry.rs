@@ -1,7 +1,7 @@
 //! Names, owners and what may replace what.
 
 use crate::{Bench, GOOD_RUN, guest, tool, wasm_tool};
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_plugin_host::{Caller, HostConfig, NativeTool, ToolError, ToolHost, ToolSource, ToolSpec};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::time::Duration;
 /// Answers with the twin that called, or waits forever if told to.
 struct WhoAmI;
 
-#[async_trait]
+#[dyn_async]
 impl NativeTool for WhoAmI {
     fn spec(&self) -> ToolSpec {
         ToolSpec::native(

@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[async_trait]
+#[dyn_async]
 impl Node for FakeNode {
     fn content(&self) -> Option<Arc<dyn Content>> {
         Some(Arc::new(Counting))

@@ -7,7 +7,7 @@ use pagi_store::Batch;
 
 use super::PagiNode;
 
-#[async_trait::async_trait]
+#[pagi_macros::dyn_async]
 impl Daily for PagiNode {
     fn schedules(&self) -> &dyn Schedules {
         &*self.scheduler

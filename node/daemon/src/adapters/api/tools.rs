@@ -84,7 +84,7 @@ impl PagiNode {
     }
 }
 
-#[async_trait::async_trait]
+#[pagi_macros::dyn_async]
 impl ToolAccess for PagiNode {
     async fn approvals(&self) -> Result<Approvals, ApiError> {
         Ok(self.mind.approvals()?)

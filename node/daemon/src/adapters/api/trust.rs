@@ -1,6 +1,5 @@
 //! Contacts, keys, credentials, reputation, and the kill switch, as the control API sees them.
 
-use async_trait::async_trait;
 use pagi_api::{
     ApiError,
     messages::{ChangeContacts, Contacts},
@@ -11,6 +10,7 @@ use pagi_api::{
     },
 };
 use pagi_credentials::Claims;
+use pagi_macros::dyn_async;
 use pagi_messages::{
     Action, Did, Notice, Order, Rank, Verified,
     event::{from_unix_ms, rfc3339},
@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use super::PagiNode;
 
-#[async_trait]
+#[dyn_async]
 impl Trust for PagiNode {
     async fn contacts(&self, twin_id: &str) -> Result<Contacts, ApiError> {
         self.mind.contacts(twin_id).map_err(ApiError::from)

@@ -1,6 +1,6 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use async_trait::async_trait;
+use pagi_macros::dyn_async;
 use pagi_playbook::{Bullet, Delta, Evidence, Genesis, evaluation::Suite};
 
 use super::*;
@@ -14,7 +14,7 @@ struct Strict {
     breaks_after: usize,
 }
 
-#[async_trait]
+#[dyn_async]
 impl Evaluate for Strict {
     async fn evaluate(
         &self,
