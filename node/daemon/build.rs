@@ -11,7 +11,9 @@ const LINKER_FLAGS: [&str; 2] = [
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    if env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system == "linux") {
+    let is = |variable, wanted| env::var(variable).is_ok_and(|value| value == wanted);
+    // A debug build is linked after every edit, and folding code makes that slower.
+    if is("CARGO_CFG_TARGET_OS", "linux") && is("PROFILE", "release") {
         for flag in LINKER_FLAGS {
             if works(flag) == Some(true) {
                 println!("cargo::rustc-link-arg-bins={flag}");

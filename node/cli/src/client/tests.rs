@@ -132,7 +132,7 @@ async fn bodies_go_out_as_json_and_problems_come_back_as_errors() {
     let dir = tempfile::tempdir().unwrap();
     let problem = json!({
         "type": "urn:pagi:problem:invalid", "title": "The request is not valid", "status": 422,
-        "detail": "1 parameter is wrong",
+        "detail": "/x is not a number",
         "violations": [{ "path": "/x", "message": "is not a number" }],
     });
     let (client, requests) = node(
@@ -154,7 +154,7 @@ async fn bodies_go_out_as_json_and_problems_come_back_as_errors() {
         json!({ "a": 1 })
     );
     let error = client.patch::<Value>("/x", &sent).await.unwrap_err();
-    assert_eq!(error.cause, "1 parameter is wrong; /x: is not a number");
+    assert_eq!(error.cause, "/x is not a number");
     assert_eq!(error.status, Some(422));
     let error = client.get::<Value>("/x").await.unwrap_err();
     assert!(
