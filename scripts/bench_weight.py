@@ -20,6 +20,13 @@ DEMO_EVERY = 3
 GOAL = "How full is the disk?"
 
 
+def evict(pagi):
+    """Takes the program out of the page cache: how much of it counts as resident depends on how it got there."""
+    with open(pagi, "rb") as file:
+        os.fsync(file.fileno())
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 def idle(pagi):
     with Swarm(pagi, 1) as swarm:
         swarm.start()
@@ -50,6 +57,8 @@ def main():
     parser.add_argument("--rounds", type=int, default=15)
     options = parser.parse_args()
     builds = program(options.baseline), program(None)
+    for pagi in builds:
+        evict(pagi)
     figures = [{"size, MiB": [os.path.getsize(pagi) / MIB]} for pagi in builds]
     for turn in range(options.rounds):
         for pagi, seen in zip(builds, figures):

@@ -7,18 +7,22 @@ use serde_json::{Value, json};
 
 use super::{expression::expression, orders};
 
+/// Compiles a pattern in which `\d` is an ASCII digit: no other parses as a number, and Unicode classes are large.
 #[allow(
     clippy::expect_used,
     reason = "the patterns are literals, compiled in a test"
 )]
 pub(crate) fn pattern(text: &str) -> Regex {
-    Regex::new(text).expect("a literal pattern compiles")
+    Regex::new(&text.replace(r"\d", "[0-9]")).expect("a literal pattern compiles")
 }
 
 static QUOTED: LazyLock<Regex> =
     LazyLock::new(|| pattern(r#""([^"]+)"|“([^”]+)”|(?:^|\s)'([^']+)'(?:\s|[.,;:!?]|$)"#));
 static URL: LazyLock<Regex> = LazyLock::new(|| pattern(r#"\bhttps?://[^\s"'<>]+"#));
-static EMAIL: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b[\w.+-]+@[\w-]+(?:\.[\w-]+)+\b"));
+/// Roughly the letters and digits of all scripts. The exact class `\w` takes a megabyte in [`EMAIL`].
+const LETTER: &str = r"[0-9A-Za-z_\u{c0}-\u{1fff}\u{3040}-\u{d7ff}-]";
+static EMAIL: LazyLock<Regex> =
+    LazyLock::new(|| pattern(&format!(r"\b[{LETTER}.+]+@{LETTER}+(?:\.{LETTER}+)+\b")));
 static DID: LazyLock<Regex> = LazyLock::new(|| pattern(r"\bdid:[a-z0-9]+:[A-Za-z0-9._:%-]+"));
 static CID: LazyLock<Regex> = LazyLock::new(|| pattern(r"\bbaf[a-z2-7]{50,}\b"));
 /// A place, as in "the time in New York". Numbers do not match.
@@ -30,8 +34,8 @@ static PLACE: LazyLock<Regex> = LazyLock::new(|| {
 /// Operations written as words. If one is present, the numbers alone would give the wrong expression.
 pub(crate) static IN_WORDS: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?i)\b(?:half|third|quarter|double|twice|triple|average)\b"));
-/// A signature, a hash, a key.
-static CODE: LazyLock<Regex> = LazyLock::new(|| pattern(r"[\w+/-]{40,}=*"));
+/// A signature, a hash or a key, in hex or base64.
+static CODE: LazyLock<Regex> = LazyLock::new(|| pattern(r"[0-9A-Za-z_+/-]{40,}=*"));
 /// What follows a colon or "that": "write to Bob: I am late", "tell Bob that I am late".
 static AFTER: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"^(?:[^:]+:\s+|(?:\S+\s+){1,8}?that\s+)(\S.*)$"));
@@ -332,6 +336,25 @@ mod tests {
         fn parsing_never_panics(goal in ".{0,120}") {
             let _ = Slots::parse(&goal);
             let _ = without_literals(&goal);
+        }
+    }
+
+    #[test]
+    fn a_long_sentence_without_spaces_is_no_signature() {
+        assert!(!Slots::parse(&"今天天气很好".repeat(8)).has("code"));
+        assert!(Slots::parse(&format!("Check {}", "a1B2".repeat(12))).has("code"));
+    }
+
+    #[test]
+    fn mail_addresses_are_found_in_any_script() {
+        for address in [
+            "a.b+c@d-e.example",
+            "jörg@bücher.example",
+            "иван@почта.example",
+            "用户@例子.example",
+        ] {
+            let slots = Slots::parse(&format!("Write to “{address}”, please"));
+            assert_eq!(slots.first("email"), Some(&json!(address)));
         }
     }
 }
