@@ -58,7 +58,7 @@ def theirs(options, tokens):
 def main():
     parser = arguments(__doc__)
     parser.add_argument("--model", default="smollm2-360m", choices=rival.REPOSITORIES)
-    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--rounds", type=int, default=7)
     options = parser.parse_args()
     rival.model_file(options.model, options.cache)
     print(rival.llama_cpp.llama_print_system_info().decode())
