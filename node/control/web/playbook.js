@@ -57,10 +57,10 @@ function lessonRow(lesson) {
     ['Signed by', lesson.author], ['CID', cid]]))));
 }
 
-const lessonCount = ({ length }) => `${length} ${length === 1 ? 'lesson' : 'lessons'}`;
+const changeCount = ({ length }) => `${length} ${length === 1 ? 'change' : 'changes'}`;
 
 const revisionRow = revision => h('.revision', graph(revision), h('.card.stack', revision.ts
-  ? [h('p.meta', `Revision ${revision.lamport} · ${time(revision.ts)} · ${revision.lessons.length ? lessonCount(revision.lessons) : revision.summary} `, revision.current && badge('in use', 'good')),
+  ? [h('p.meta', `Revision ${revision.lamport} · ${time(revision.ts)} · ${revision.lessons.length ? changeCount(revision.lessons) : revision.summary} `, revision.current && badge('in use', 'good')),
     revision.lessons.map(lessonRow)]
   : meta('The playbook that this swarm began with')));
 

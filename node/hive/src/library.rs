@@ -6,6 +6,7 @@
 //! evaluating and merging ([`merging`]).
 
 mod artifacts;
+mod backlog;
 mod history;
 mod merging;
 mod offered;
@@ -32,7 +33,7 @@ use tokio::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use self::surroundings::stored_members;
+use self::{backlog::Backlog, surroundings::stored_members};
 use crate::{
     authors::Authors,
     election::Office,
@@ -143,8 +144,6 @@ const GATHER: Duration = Duration::from_millis(150);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// How long an artifact refused for a state-dependent reason is not reconsidered, in milliseconds.
 const REFUSED_MS: u64 = 600_000;
-/// Maximum number of temporarily refused artifacts remembered.
-const MAX_PAUSED: usize = 4096;
 /// How often this node checks whether to re-announce its own artifacts and the running trial.
 const REMIND: Duration = Duration::from_secs(10);
 /// How long a node must be live to count as a member of the swarm, in milliseconds.
@@ -216,17 +215,10 @@ pub(crate) struct Library {
     said: BTreeMap<Did, BTreeSet<Cid>>,
     /// Heads that most of the swarm has and that are being fetched in stages.
     common: BTreeSet<Cid>,
-    /// Artifacts refused for a state-dependent reason, and until when they are not reconsidered, in
-    /// milliseconds. This limits traffic: each refusal is gossiped to the whole swarm.
-    paused: BTreeMap<Cid, u64>,
     /// Bytes that members added recently, tracked while this node is MO.
     allowance: Allowance,
-    /// Artifacts fetched and checked, waiting for the next revision.
-    ready: BTreeMap<Cid, Waiting>,
-    /// Artifacts that reference something not yet known, each with its expiry time in milliseconds.
-    deferred: BTreeMap<Cid, (Waiting, u64)>,
-    /// Artifacts that wait for a person; they are not fetched again.
-    held: BTreeSet<Cid>,
+    /// Artifacts that were fetched or published here and are not merged.
+    backlog: Backlog<Waiting>,
     /// Artifacts that a person on this node rejected. The stored reasons cannot tell this: they are text, and
     /// some come from other nodes.
     rejected: BTreeSet<Cid>,
@@ -316,11 +308,8 @@ impl Library {
             heads: Intake::new(HEADS, parts.patience),
             said: BTreeMap::new(),
             common: BTreeSet::new(),
-            paused: BTreeMap::new(),
             allowance: Allowance::default(),
-            ready: BTreeMap::new(),
-            deferred: BTreeMap::new(),
-            held: BTreeSet::new(),
+            backlog: Backlog::new(),
             rejected: BTreeSet::new(),
             reasons: reasons::Reasons::default(),
             own: BTreeMap::new(),
@@ -408,10 +397,8 @@ impl Library {
 
     /// Whether any ready artifact can be merged without waiting for a trial to end.
     fn may_merge(&self) -> bool {
-        match self.canary.is_busy() {
-            true => self.ready.values().any(Waiting::reverts),
-            false => !self.ready.is_empty(),
-        }
+        let mut ready = self.backlog.ready();
+        ready.any(|(_, one)| !self.canary.is_busy() || one.reverts())
     }
 
     fn authors(&self) -> MutexGuard<'_, Authors> {

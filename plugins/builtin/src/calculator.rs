@@ -47,7 +47,7 @@ impl NativeTool for Calculator {
         let Parameters { expression } = serde_json::from_value(parameters)
             .map_err(|error| ToolError::failed(error.to_string()))?;
         let result = evaluate(&expression).map_err(|error| ToolError::failed(error.to_string()))?;
-        Ok(json!({"expression": expression, "result": number(rounded(result))}))
+        Ok(json!({"expression": expression, "result": number(rounded(result, &expression))}))
     }
 }
 
@@ -57,9 +57,10 @@ fn is_exact(value: f64) -> bool {
     value.fract() == 0.0 && value.abs() <= LARGEST
 }
 
-/// Rounds what is not exact to 14 significant digits, to hide floating-point error: 0.1 + 0.2 is 0.3.
-fn rounded(value: f64) -> f64 {
-    if is_exact(value) {
+/// Rounds the value of `expression` to 14 significant digits, to hide floating-point error: 0.1 + 0.2 is 0.3.
+/// A whole number that comes from whole numbers has no such error, and keeps all its digits.
+fn rounded(value: f64, expression: &str) -> f64 {
+    if is_exact(value) && !expression.contains('.') {
         return value;
     }
     format!("{value:.13e}").parse().unwrap_or(value)
@@ -83,7 +84,8 @@ mod tests {
     #[test]
     fn whole_numbers_have_no_fraction() {
         assert_eq!(number(4.0), json!(4));
-        assert_eq!(number(rounded(0.1 + 0.2)), json!(0.3));
+        assert_eq!(number(rounded(0.1 + 0.2, "0.1 + 0.2")), json!(0.3));
+        assert_eq!(rounded(8.2 * 1e15, "8.2 * 10^15"), 8.2e15);
         assert_eq!(number(-0.0), json!(0));
         assert_eq!(number(0.5), json!(0.5));
         assert_eq!(number(1e300), json!(1e300));
@@ -94,7 +96,10 @@ mod tests {
         for power in 0..=53 {
             let whole = 1_i64 << power;
             for exact in [whole, whole - 1, -whole] {
-                assert_eq!(number(rounded(exact as f64)), json!(exact));
+                assert_eq!(
+                    number(rounded(exact as f64, &exact.to_string())),
+                    json!(exact)
+                );
             }
         }
     }

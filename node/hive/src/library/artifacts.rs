@@ -16,6 +16,7 @@ use serde_json::json;
 
 use super::{
     Done, Library, REFUSALS, REJECTED, Review, Waiting,
+    backlog::Stage,
     offered::{self, Offered},
 };
 use crate::{
@@ -87,7 +88,7 @@ impl Library {
                 // If only `hive.review` held it and that setting changed, accept it when it is next announced.
                 let by_review = record.reason == Some(ArtifactReason::Waits(ReviewCause::Manual));
                 if self.review == Review::Manual || !by_review {
-                    self.held.insert(cid);
+                    self.backlog.set(cid, Stage::Held);
                 }
                 continue;
             }
@@ -96,7 +97,8 @@ impl Library {
                     let bytes = record.bytes;
                     let offered = Offered::new(refused_by.unwrap_or_default());
                     self.own.insert(cid, offered);
-                    self.ready.insert(cid, Waiting { artifact, bytes });
+                    self.backlog
+                        .set(cid, Stage::Ready(Waiting { artifact, bytes }));
                 }
                 Err(error) => {
                     let reason = Refused::new(Gate::Schema, error.to_string()).into();
@@ -150,7 +152,7 @@ impl Library {
         let stored = self.store.get_artifact(&cid.to_string())?;
         // Under automatic review, an artifact announced by another node has no stored record yet.
         let unrecorded = || {
-            let waiting = self.waiting(&cid).filter(|_| verdict.is_err())?;
+            let waiting = self.backlog.artifact(&cid).filter(|_| verdict.is_err())?;
             let bytes = waiting.bytes.clone();
             Some(record(
                 cid,
@@ -207,12 +209,13 @@ impl Library {
     /// Somebody offers an artifact to the MO.
     pub(super) fn artifact_announced(&mut self, cid: Cid, from: &Did) {
         let now = now_ms();
-        self.paused.retain(|_, until| *until > now);
-        let waits = self.waiting(&cid).is_some() || self.held.contains(&cid);
-        if waits || self.dag.view().applied(&cid) {
+        self.backlog.expire(now);
+        let stage = self.backlog.stage(&cid);
+        let is_paused = matches!(stage, Some(Stage::Paused { .. }));
+        if stage.is_some() && !is_paused || self.dag.view().applied(&cid) {
             return;
         }
-        let refused = self.rejected.contains(&cid) || self.paused.contains_key(&cid);
+        let refused = self.rejected.contains(&cid) || is_paused;
         let refused = refused || self.announced.offer(cid, from, now) == Offer::Refused;
         // The announcer missed the refusal, and would otherwise wait for as long as this MO is in office.
         if refused && let Some((gate, reason)) = self.reasons.repeat(&cid, from) {
@@ -300,7 +303,7 @@ impl Library {
         if waits {
             self.defer(cid, waiting);
         } else {
-            self.ready.insert(cid, waiting);
+            self.backlog.set(cid, Stage::Ready(waiting));
         }
         Ok(())
     }
@@ -308,28 +311,31 @@ impl Library {
     /// Whether another artifact of `author` may be queued for the next revision: one of its nodes must be
     /// below its limit. Unknown authors are stopped elsewhere.
     fn may_be_ready(&self, author: &Did) -> bool {
-        let waiting = self.ready.values().map(|one| one.artifact.author());
+        let waiting = self.backlog.ready().map(|(_, one)| one.artifact.author());
         let authors = self.authors();
-        self.ready.len() < READY
+        waiting.clone().count() < READY
             && (!authors.knows(author) || authors.has_place(author, waiting, READY_OF_ONE))
     }
 
     /// Whether another artifact of `author` may be deferred: one of its nodes must be below its limit.
     fn may_wait(&mut self, author: &Did) -> bool {
-        let now = now_ms();
-        self.deferred.retain(|_, (_, until_ms)| *until_ms > now);
-        let waiting = self.deferred.values().map(|(one, _)| one.artifact.author());
-        let has_place = self.authors().has_place(author, waiting, DEFERRED_OF_ONE);
-        has_place && self.deferred.len() < DEFERRED
+        self.backlog.expire(now_ms());
+        let waiting = self
+            .backlog
+            .deferred()
+            .map(|(_, one)| one.artifact.author());
+        waiting.clone().count() < DEFERRED
+            && self.authors().has_place(author, waiting, DEFERRED_OF_ONE)
     }
 
     /// Keeps an artifact until everything it references is known. This node's own artifacts never expire.
-    fn defer(&mut self, cid: Cid, waiting: Waiting) {
+    fn defer(&mut self, cid: Cid, artifact: Waiting) {
         let until_ms = match self.own.contains_key(&cid) {
             true => u64::MAX,
             false => now_ms().saturating_add(DEFERRED_MS),
         };
-        self.deferred.insert(cid, (waiting, until_ms));
+        self.backlog
+            .set(cid, Stage::Deferred { artifact, until_ms });
     }
 
     /// After the playbook has grown, moves deferred artifacts whose references are now known to `ready`.
@@ -338,23 +344,7 @@ impl Library {
         let still_waits = |artifact: &Verified<Artifact>| {
             gates::check(state, artifact, &self.ethics, me).is_err_and(|refused| refused.waits)
         };
-        let known: Vec<Cid> = self
-            .deferred
-            .iter()
-            .filter(|(_, (waiting, _))| !still_waits(&waiting.artifact))
-            .map(|(cid, _)| *cid)
-            .collect();
-        for cid in known {
-            if let Some((waiting, _)) = self.deferred.remove(&cid) {
-                self.ready.insert(cid, waiting);
-            }
-        }
-    }
-
-    /// An artifact that was fetched or made here and is not merged.
-    fn waiting(&self, cid: &Cid) -> Option<&Waiting> {
-        let deferred = self.deferred.get(cid).map(|(waiting, _)| waiting);
-        self.ready.get(cid).or(deferred)
+        self.backlog.resolve(|one| !still_waits(&one.artifact));
     }
 
     /// Charges `bytes` to the hourly budget of a node of `author`. Returns whether the budget allowed it.
@@ -388,11 +378,11 @@ impl Library {
         // An artifact that only a gate or another node refused still goes to this node's reviewer.
         if let Some(known) = known.filter(|known| known.status != ArtifactStatus::Rejected) {
             if known.status == ArtifactStatus::Review {
-                self.held.insert(cid);
+                self.backlog.set(cid, Stage::Held);
             }
             return Ok(());
         }
-        self.ready.remove(&cid);
+        self.backlog.take(&cid);
         self.announced.forget(&cid);
         let author = artifact.author().to_string();
         let audit = AuditRecord::new(now_text(), author, "artifact_held", "accepted")
@@ -401,7 +391,7 @@ impl Library {
         record.reason = Some(ArtifactReason::Waits(why));
         let batch = Batch::new().artifact(record).audit(audit);
         self.store.write(batch).await?;
-        self.held.insert(cid);
+        self.backlog.set(cid, Stage::Held);
         Ok(())
     }
 
@@ -412,7 +402,7 @@ impl Library {
             let refused = self.judge(&waiting.artifact).err();
             !waiting.reverts() && refused.is_none_or(|refused| refused.waits)
         };
-        self.waiting(cid).is_some_and(passes)
+        self.backlog.artifact(cid).is_some_and(passes)
     }
 }
 

@@ -426,9 +426,7 @@ impl Library {
         self.dag = dag;
         self.known = terms(&self.dag);
         let view = self.dag.view();
-        self.ready.retain(|cid, _| !view.applied(cid));
-        self.deferred.retain(|cid, _| !view.applied(cid));
-        self.held.retain(|cid| !view.applied(cid));
+        self.backlog.forget_merged(|cid| view.applied(cid));
         self.rejected.retain(|cid| !view.applied(cid));
         self.own.retain(|cid, _| !view.applied(cid));
         self.announced.drop_done(|cid| view.applied(cid));

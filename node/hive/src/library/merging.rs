@@ -17,7 +17,7 @@ use pagi_store::Batch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{Done, Library, Waiting, artifacts::record, trial::Cleared};
+use super::{Done, Library, Waiting, artifacts::record, backlog::Stage, trial::Cleared};
 use crate::{
     election::Office,
     error::HiveError,
@@ -124,12 +124,12 @@ impl Library {
             held,
         } = self.choose()?;
         for (cid, why) in held {
-            if let Some(Waiting { artifact, bytes }) = self.ready.remove(&cid) {
+            if let Some(Waiting { artifact, bytes }) = self.backlog.take(&cid) {
                 self.hold(cid, &artifact, bytes, why).await?;
             }
         }
         for (cid, refused) in stopped {
-            if let Some(Waiting { artifact, bytes }) = self.ready.remove(&cid) {
+            if let Some(Waiting { artifact, bytes }) = self.backlog.take(&cid) {
                 self.gate_refused(cid, artifact, bytes, refused).await?;
             }
         }
@@ -176,13 +176,13 @@ impl Library {
         let mut choice = Choice::default();
         let (mut state, mut size) = (self.dag.state(), 0);
         // A manual revert gets its own revision and skips the suite.
-        let undoes = self.ready.values().any(Waiting::reverts);
-        let mut order = fair_order(&self.ready);
+        let undoes = self.backlog.ready().any(|(_, one)| one.reverts());
+        let mut order = fair_order(self.backlog.ready());
         // Artifacts that passed a trial, or are next for one, go before newer ones.
         order.sort_by_key(|cid| !self.canary.has_begun(cid));
         let mut homes: BTreeMap<Did, usize> = BTreeMap::new();
         for cid in order {
-            let Some(waiting) = self.ready.get(&cid) else {
+            let Some(waiting) = self.backlog.artifact(&cid) else {
                 continue;
             };
             if waiting.reverts() != undoes {
@@ -267,7 +267,10 @@ impl Library {
             tracing::info!("a merge was dropped: this node is not MO any more");
             return Ok(());
         };
-        let is_refused = |cid: &Cid| !self.ready.contains_key(cid) && !self.dag.view().applied(cid);
+        let is_refused = |cid: &Cid| {
+            !matches!(self.backlog.stage(cid), Some(Stage::Ready(_)))
+                && !self.dag.view().applied(cid)
+        };
         if made.kept.iter().any(is_refused) {
             // The others still wait, and are judged again without it.
             tracing::info!("a merge was dropped: one of its artifacts was refused meanwhile");
@@ -485,10 +488,9 @@ fn merged(one: &Picked) -> Merged {
 }
 
 /// Authors take turns, so that one with many artifacts fills no revision alone.
-fn fair_order(ready: &BTreeMap<Cid, Waiting>) -> Vec<Cid> {
+fn fair_order<'a>(ready: impl Iterator<Item = (&'a Cid, &'a Waiting)>) -> Vec<Cid> {
     let mut counts: BTreeMap<&Did, usize> = BTreeMap::new();
     let mut order: Vec<(usize, Cid)> = ready
-        .iter()
         .map(|(cid, waiting)| {
             let turn = counts.entry(waiting.artifact.author()).or_default();
             *turn += 1;

@@ -18,7 +18,9 @@ use super::{
     super::{Done, Library, Review, Waiting, offered::Offered},
     READY_OF_ONE, record,
 };
-use crate::{error::HiveError, gates::Refused, git::FORGE, ports::NetworkError};
+use crate::{
+    error::HiveError, gates::Refused, git::FORGE, library::backlog::Stage, ports::NetworkError,
+};
 
 /// The result of storing the blocks of this node's artifacts.
 pub(in crate::library) struct Published {
@@ -108,7 +110,9 @@ impl Library {
             let _ = reply.send(Err(error.into()));
             return Ok(());
         }
-        self.held.extend(held.into_iter().map(|(cid, ..)| cid));
+        for (cid, ..) in held {
+            self.backlog.set(cid, Stage::Held);
+        }
         for (cid, artifact, bytes) in announced {
             self.offer(cid, artifact, bytes);
         }
@@ -123,13 +127,12 @@ impl Library {
         artifact: Verified<Artifact>,
         bytes: Vec<u8>,
     ) {
-        self.held.remove(&cid);
         let waiting = Waiting { artifact, bytes };
         if waiting.reverts() {
             // A manual revert does not wait for the task suite.
             self.judging.cancel();
         }
-        self.ready.insert(cid, waiting);
+        self.backlog.set(cid, Stage::Ready(waiting));
         let (mut offered, timestamp) = (Offered::new(BTreeSet::new()), now_ms());
         self.outbox
             .say(Coordination::ArtifactPublished { cid, timestamp });

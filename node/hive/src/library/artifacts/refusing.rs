@@ -8,7 +8,7 @@ use pagi_store::{AuditRecord, Batch};
 use serde_json::json;
 
 use super::super::{
-    Library, MAX_PAUSED, REFUSALS, REFUSED_MS, Waiting, offered, reasons::MAX_CHARS,
+    Library, REFUSALS, REFUSED_MS, Waiting, backlog::Stage, offered, reasons::MAX_CHARS,
 };
 use crate::{error::HiveError, gates::Refused, quota::HOUR_MS};
 
@@ -42,15 +42,13 @@ impl Library {
         tracing::info!(%cid, reason = %refused, "an artifact was refused");
         let (gate, reason) = (refused.gate, refused.reason.clone());
         self.reasons.keep(cid, gate, &reason);
-        self.ready.remove(&cid);
-        self.deferred.remove(&cid);
-        self.held.remove(&cid);
+        self.backlog.take(&cid);
         let own = self.own.remove(&cid);
         self.announced.forget(&cid);
         self.end_trial_of(&cid);
-        if refused.relative && self.paused.len() < MAX_PAUSED {
-            let until = now_ms().saturating_add(REFUSED_MS);
-            self.paused.insert(cid, until);
+        if refused.relative {
+            let until_ms = now_ms().saturating_add(REFUSED_MS);
+            self.backlog.set(cid, Stage::Paused { until_ms });
         }
         let actor = self.identity.did().to_string();
         let audit = AuditRecord::new(now_text(), actor, "artifact_refused", "refused")
@@ -109,7 +107,7 @@ impl Library {
             self.canary.settled(|one| *one == cid);
             self.show();
         }
-        if self.held.contains(&cid)
+        if matches!(self.backlog.stage(&cid), Some(Stage::Held))
             && let Some(own) = self.own.get_mut(&cid)
         {
             // This node's reviewer decides. This MO is not asked again, or not until the budget allows.
@@ -144,9 +142,7 @@ impl Library {
         let goes_on = own.is_some_and(|own| own.refused(from)) && is_sound;
         if !goes_on {
             self.announced.forget(&cid);
-            self.ready.remove(&cid);
-            self.deferred.remove(&cid);
-            self.held.remove(&cid);
+            self.backlog.take(&cid);
             self.own.remove(&cid);
         }
         if is_own {
