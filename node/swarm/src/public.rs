@@ -125,7 +125,7 @@ impl NodeBehaviour {
                 let (key, heard) = told(&result, &stats);
                 self.public.announcer.ended(key, heard, Instant::now());
                 if heard && *key == self.public.meeting {
-                    // Search again now: of two nodes that start together, the later one then finds the other.
+                    // Look for members again now: of two nodes that start together, the later one then finds the other.
                     self.public.met_at = None;
                 }
             }

@@ -15,7 +15,7 @@ const IN_TALK: Duration = Duration::from_secs(3);
 /// Maximum peers disconnected per call.
 const AT_ONCE: usize = 2;
 
-/// A connected peer, as far as it matters here.
+/// The facts about a connected peer that decide whether to disconnect it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tie<P> {
     pub(crate) peer: P,

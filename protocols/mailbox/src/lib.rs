@@ -54,7 +54,7 @@ impl Default for Quota {
 pub struct Lease {
     /// The DID of the node that holds the mail.
     pub holder: Did,
-    /// Until when, milliseconds since the Unix epoch.
+    /// When the lease ends, in milliseconds since the Unix epoch.
     pub until_ms: u64,
 }
 
