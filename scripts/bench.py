@@ -180,7 +180,7 @@ def main():
     for n in range(500):
         task = {"id": str(n), "goal": "nothing"}
         sent[str(n)] = time.perf_counter()
-        first.call("POST", "/execute/broadcast_swarm_task", {"parameters": {"task": task}})
+        first.call("POST", "/publish", {"event_type": "task_broadcast", "source": "bench", "payload": {"task": task}})
     wait("all events", lambda: len(heard) == len(sent))
     gossip = [heard[n] - sent[n] for n in sent]
     for name, q in (("p50", .5), ("p99", .99)):
