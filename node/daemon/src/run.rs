@@ -36,7 +36,7 @@ const MIB: u64 = 1024 * 1024;
 /// Interval between checks for free disk space.
 const LOOK_FOR_ROOM: Duration = Duration::from_secs(5);
 
-/// Runs a node until it is told to stop or its store fails. `up` also creates a first twin and prints what to
+/// Runs a node until shutdown is requested or its store fails. `up` also creates a first twin and prints what to
 /// type next. If the disk is full, at startup or later, the node stops, waits for space and restarts.
 ///
 /// # Errors

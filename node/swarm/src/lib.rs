@@ -29,7 +29,7 @@
 //! | `behaviour.rs`, `commands.rs`, `events.rs`, `dht.rs` | the libp2p behaviour and its reactions |
 //! | `public.rs` | the public IPFS DHT, where the user joined it |
 //! | `nat.rs` | the behaviour's part in getting through routers: relays, hole punching, dial-back |
-//! | `dialer.rs`, `trim.rs`, `relays.rs` | whom to dial when; which connections to close; relay choice (pure) |
+//! | `dialer.rs`, `trim.rs`, `relays.rs` | the dial schedule; which connections to close; relay choice (pure) |
 //! | `pace.rs`, `limiter.rs`, `admission.rs` | publish pacing; rate limits; connection limits, bans (pure) |
 //! | `misbehaviour.rs`, `request_slots.rs` | offences per peer; limits on concurrent requests |
 //! | `watched.rs` | what a peer sends, counted before gossipsub works on it |

@@ -1,4 +1,4 @@
-//! Whom this node trusts: credentials, their revocations, and the resulting reputation.
+//! Trust in other identities: credentials, their revocations, and the resulting reputation.
 //!
 //! Start reading at [`Credentials`]. The pure logic is in `credential_store`, and [`Keys`] provides the twins'
 //! keys. [`ForeignCredentials`] checks credentials under contexts that are not ours.

@@ -160,7 +160,7 @@ pub trait Courier: Send + Sync {
     ) -> Result<Delivered, DeliveryError>;
 
     /// Delivers a packed message to `to` only if a route is already known. No lookup is made, because that would
-    /// reveal who writes to whom.
+    /// reveal the sender and the recipient.
     ///
     /// # Errors
     /// [`DeliveryError`].

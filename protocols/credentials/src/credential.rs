@@ -61,7 +61,7 @@ impl Claims {
 pub struct Verified {
     /// The issuer, proven by the signature.
     pub issuer: Did,
-    /// Whom the claims are about.
+    /// The identity that the claims describe.
     pub subject: Did,
     /// The claims.
     pub claims: Claims,

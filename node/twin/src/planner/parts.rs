@@ -101,7 +101,7 @@ static TEXT: LazyLock<Regex> = LazyLock::new(|| {
 static TO_ME: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r"(?i)^(?:please\s+|also\s+)*(?:(?:tell|show|give)\s+me|what\b|how\s+(?:much|many)\b)")
 });
-/// A clause that only says how or to whom to report the result. It is not a separate part.
+/// A clause that only names the form or the recipient of the result. It is not a separate part.
 static CONTINUES: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?i)^(?:please\s+)?(?:report|warn|alert|notify|inform)\s+(?:me\s+|us\s+)?(?:to|if|when|of|back|it|them|that|this|what|whatever|anything|everything)\b|^(?:please\s+|then\s+)*(?:tell|show|give|send|print|report|say|return|let\s+me\s+(?:know|see|have))\s+(?:(?:me|us|to|back|with)\s+)*(?:(?:the|your|its|their|a|full|final|exact)\s+)*(?:result|answer|outcome|finding|value|number|total|figure|sum|solution)s?[\s.!?]*$",
