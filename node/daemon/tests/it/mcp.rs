@@ -7,14 +7,25 @@ use serde_json::json;
 
 use crate::node::Home;
 
-/// Installs the server below `root`; gives its program.
-fn installed(root: &Path) -> Option<String> {
-    let venv = root.join("venv");
+const PACKAGE: &str = "mcp-server-time==2026.10.19";
+
+/// Installs the server into the target folder, unless an earlier run did; gives its program.
+fn installed() -> Option<String> {
+    let venv = Path::new(env!("CARGO_TARGET_TMPDIR")).join(PACKAGE.replace("==", "-"));
+    // A virtual environment holds absolute paths, so one that was moved or lost its Python is made again.
+    let (marker, path) = (venv.join("installed"), venv.display().to_string());
+    let is_usable = std::fs::read_to_string(&marker).is_ok_and(|marked| marked == path)
+        && venv.join("bin/python").exists();
     let done = |command: &mut Command| command.output().is_ok_and(|done| done.status.success());
-    let made = done(Command::new("python3").args(["-m", "venv"]).arg(&venv));
-    let pip = venv.join("bin/pip");
-    let packages = ["install", "--quiet", "mcp-server-time==2026.10.19"];
-    if made && done(Command::new(pip).args(packages)) {
+    let install = || {
+        done(
+            Command::new("python3")
+                .args(["-m", "venv", "--clear"])
+                .arg(&venv),
+        ) && done(Command::new(venv.join("bin/pip")).args(["install", "--quiet", PACKAGE]))
+            && std::fs::write(&marker, &path).is_ok()
+    };
+    if is_usable || install() {
         return Some(venv.join("bin/mcp-server-time").display().to_string());
     }
     eprintln!("skipped, since mcp-server-time cannot be installed");
@@ -24,7 +35,7 @@ fn installed(root: &Path) -> Option<String> {
 #[tokio::test]
 async fn the_tools_of_a_real_server_are_used_and_it_is_started_again_after_it_broke() {
     let home = Home::new();
-    let Some(program) = installed(home.root()) else {
+    let Some(program) = installed() else {
         return;
     };
     let node = home.start().await;

@@ -26,7 +26,8 @@ use pagi_playbook::{
 use pagi_store::Store;
 
 /// How long a test waits for what must come. Only one that fails waits so long.
-pub const PATIENCE: Duration = Duration::from_secs(180);
+/// After a partition, the hive itself may wait two minutes.
+pub const PATIENCE: Duration = Duration::from_secs(300);
 
 #[derive(Default)]
 struct State {
