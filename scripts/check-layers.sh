@@ -18,25 +18,25 @@ without() { # package, crates that must not be in its tree
 }
 
 for pure in pagi-messages pagi-playbook pagi-election pagi-policy pagi-didcomm pagi-credentials pagi-mailbox pagi-reputation pagi-task pagi-sync; do
-    without "$pure" tokio redb libp2p rust-ipfs wasmtime axum
+    without "$pure" tokio redb libp2p wasmtime axum
 done
-without pagi-store libp2p rust-ipfs wasmtime axum
+without pagi-store libp2p wasmtime axum
 for engine in pagi-model pagi-inference; do
-    without "$engine" libp2p rust-ipfs wasmtime axum redb pagi-store
+    without "$engine" libp2p wasmtime axum redb pagi-store
 done
-without pagi-twin libp2p rust-ipfs wasmtime axum
-without pagi-hive libp2p rust-ipfs wasmtime axum
+without pagi-twin libp2p wasmtime axum
+without pagi-hive libp2p wasmtime axum
 for room in pagi-a2a pagi-pinning pagi-work pagi-lending pagi-schedule pagi-update pagi-mcp-server pagi-trust pagi-replication; do
-    without "$room" libp2p rust-ipfs wasmtime axum pagi-twin pagi-hive pagi-swarm pagi-plugin-host
+    without "$room" libp2p wasmtime axum pagi-twin pagi-hive pagi-swarm pagi-plugin-host
 done
 without pagi-membership wasmtime axum pagi-twin pagi-hive pagi-plugin-host
 without pagi-mail wasmtime axum pagi-hive pagi-plugin-host
-without pagi-control libp2p rust-ipfs wasmtime redb
-without pagi-cli libp2p rust-ipfs wasmtime
-without pagi-gateway libp2p rust-ipfs axum pagi-twin
-without pagi-plugin-host libp2p rust-ipfs redb axum
+without pagi-control libp2p wasmtime redb
+without pagi-cli libp2p wasmtime
+without pagi-gateway libp2p axum pagi-twin
+without pagi-plugin-host libp2p redb axum
 for bridge in pagi-activitypub pagi-chat pagi-ocm; do
-    without "$bridge" libp2p rust-ipfs wasmtime pagi-store pagi-twin
+    without "$bridge" libp2p wasmtime pagi-store pagi-twin
 done
 without pagi pagi-simulator kube pagi-activitypub pagi-chat pagi-ocm
 
@@ -48,10 +48,10 @@ if [ -n "$differ" ]; then
     fail=1
 fi
 
-users=$(cargo tree --workspace --edges normal --depth 1 --prefix none --format '{p}' --invert rust-ipfs |
+users=$(cargo tree --workspace --edges normal --depth 1 --prefix none --format '{p}' --invert libp2p |
     grep -oE '^pagi[a-z-]* ' | sort -u | tr -d ' ' | tr '\n' ' ')
 if [ "$users" != "pagi-swarm " ]; then
-    echo "rust-ipfs is used by: $users; only pagi-swarm may" >&2
+    echo "libp2p is used by: $users; only pagi-swarm may" >&2
     fail=1
 fi
 [ "$fail" = 0 ] && echo "every layer keeps to its dependencies"

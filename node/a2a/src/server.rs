@@ -84,7 +84,7 @@ impl Server {
         let Some(server) = self.this.upgrade() else {
             return;
         };
-        tokio::spawn(self.stop.clone().run_until_cancelled_owned(async move {
+        pagi_api::spawn(self.stop.clone().run_until_cancelled_owned(async move {
             let (worked, pushed) = tokio::join!(server.work(&key), server.push(&key));
             // Not finding the task is normal: revoking a token deletes its tasks.
             if let Err(error) = worked.and(pushed)

@@ -498,7 +498,7 @@ where
     let handshake = http1::handshake(TokioIo::new(stream)).await;
     let (mut sender, connection) = handshake.map_err(|error| lost(&error))?;
     // The task ends with the connection. Its errors also surface in the response body.
-    tokio::spawn(connection.with_upgrades());
+    pagi_api::spawn(connection.with_upgrades());
     sender
         .send_request(request)
         .await

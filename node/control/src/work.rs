@@ -29,8 +29,8 @@ impl Work {
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
-        self.tasks
-            .spawn(self.aborting.clone().run_until_cancelled_owned(task))
+        let task = self.aborting.clone().run_until_cancelled_owned(task);
+        pagi_api::spawn(self.tasks.track_future(task))
     }
 
     /// Resolves when the server begins to close: streams end and nothing new is accepted.

@@ -121,7 +121,7 @@ pub fn feed_watchdog() -> Option<AbortOnDropHandle<()>> {
             .ok()
             .filter(|micros| *micros > 0)?,
     );
-    Some(AbortOnDropHandle::new(tokio::spawn(async move {
+    Some(AbortOnDropHandle::new(pagi_api::spawn(async move {
         loop {
             let _ = sd_notify::notify(&[NotifyState::Watchdog]);
             tokio::time::sleep(limit / 3).await;

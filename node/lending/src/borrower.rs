@@ -279,7 +279,7 @@ impl Completions for Borrower {
     fn complete(&self, request: Value, begun: String) -> Parts {
         let (reader, mut parts) = mpsc::channel(QUEUED_PARTS);
         let borrower = self.clone();
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             let mut received = Received {
                 reader: reader.clone(),
                 has_chunks: !begun.is_empty(),

@@ -323,7 +323,7 @@ impl Lender {
         answers.insert(key.clone(), answer.clone());
         let asked = encode(&request).len();
         let parts = model.complete(request.into(), begun);
-        tokio::spawn(self.clone().serve(key, answer.clone(), parts, asked));
+        pagi_api::spawn(self.clone().serve(key, answer.clone(), parts, asked));
         Ok(answer)
     }
 

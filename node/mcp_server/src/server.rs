@@ -93,7 +93,7 @@ impl Server {
         cancel: impl Future<Output = ()>,
     ) -> Option<Result<CallToolResult, ErrorData>> {
         let _cancel_on_exit = call.cancelled.clone().drop_guard();
-        let work = tokio::spawn(async move { self.catalog.call(call).await });
+        let work = pagi_api::spawn(async move { self.catalog.call(call).await });
         tokio::select! {
             ended = work => Some(ended.unwrap_or_else(|error| Err(ErrorData::internal_error(error.to_string(), None)))),
             () = cancel => None,

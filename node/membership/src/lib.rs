@@ -140,7 +140,7 @@ impl Gate {
             commands.clone(),
             topic.clone(),
         )?;
-        let task = tokio::spawn(keeper.run(inbox, told));
+        let task = pagi_api::spawn(keeper.run(inbox, told));
         let gate = Self {
             commands,
             gossip,

@@ -61,7 +61,7 @@ async fn pause(wake: &Notify, limit: Option<Duration>) {
 }
 
 fn spawn_until(end: CancellationToken, task: BoxFuture<'static, ()>) {
-    tokio::spawn(end.run_until_cancelled_owned(task));
+    pagi_api::spawn(end.run_until_cancelled_owned(task));
 }
 
 impl Pinning {

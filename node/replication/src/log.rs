@@ -191,7 +191,7 @@ impl Sleeping {
     /// Runs the task until its handles are dropped. It syncs only with members of the swarm, and accepts only
     /// messages that members wrote.
     pub fn run(self, swarm: Arc<dyn Swarm>) -> JoinHandle<()> {
-        tokio::spawn(self.task.run(swarm))
+        pagi_api::spawn(self.task.run(swarm))
     }
 }
 

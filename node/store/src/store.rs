@@ -187,7 +187,7 @@ impl Store {
         match backlog {
             Backlog::Started => {
                 let store = self.clone();
-                tokio::spawn(async move {
+                pagi_api::spawn(async move {
                     tokio::time::sleep(DELAY).await;
                     store.flush().await;
                 });

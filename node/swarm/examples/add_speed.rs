@@ -1,5 +1,5 @@
 //! How long it takes to store a file durably: in batches, as `Swarm::add_file` does it, and block by
-//! block through rust-ipfs's store. Prints the median of five rounds, with new content in each.
+//! block. Prints the median of five rounds, with new content in each.
 //!
 //! Usage: add_speed FOLDER [MIB]; the folder should be on the disk that matters.
 #![allow(

@@ -1,20 +1,13 @@
-//! Content by CID: the local block store, bitswap, pins.
-//!
-//! Blocks are written by [`Writer`], in the layout of rust-ipfs's store: a process killed at any
-//! moment leaves a whole block or none, plus perhaps a temporary file, which [`crate::start`] clears
-//! away.
+//! Single blocks by CID: storing, fetching over bitswap, pinning.
 
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use cid::Cid;
-use futures::StreamExt;
 use futures::future::join_all;
 use ipld_core::ipld::Ipld;
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
-use rust_ipfs::Block;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use tokio::sync::oneshot;
@@ -25,16 +18,12 @@ use crate::config::{parse_addr, parse_peer, split_peer};
 use crate::content::writer::Writer;
 use crate::error::SwarmError;
 use crate::handle::{Swarm, check_size};
-
-/// The block store on disk. Of rust-ipfs only this is used.
-pub(crate) type Store = rust_ipfs::repo::Repo<rust_ipfs::repo::DefaultStorage>;
+use crate::store::{BLOCKS, State, verify};
 
 /// Multicodec of DAG-CBOR.
 const DAG_CBOR: u64 = 0x71;
 /// Multihash code of SHA-256.
 const SHA2_256: u64 = 0x12;
-/// The folder of blocks within the store.
-pub(crate) const BLOCKS: &str = "blockstore";
 /// Largest block, in bytes; what other IPFS nodes accept as well.
 const MAX_BLOCK_BYTES: usize = 1024 * 1024;
 /// Largest block taken from others, in bytes; Kubo's own bound.
@@ -69,7 +58,7 @@ impl Swarm {
         let _gate = self.shared.content.gate.read().await;
         self.store_block(cid, dag_cbor).await?;
         match pin {
-            true => self.pin_with(&store, &cid).await?,
+            true => store.pin(&cid).await?,
             false => self.note_fresh(cid),
         }
         Ok(cid)
@@ -82,9 +71,9 @@ impl Swarm {
     /// the disk fails, or [`SwarmError::Closed`] after shutdown.
     pub async fn keep_block(&self, cid: &Cid, data: Vec<u8>) -> Result<(), SwarmError> {
         check_size(data.len(), MAX_RECEIVED_BYTES)?;
-        let block = Block::new(*cid, data).map_err(SwarmError::store)?;
+        verify(cid, &data).map_err(SwarmError::store)?;
         let _gate = self.shared.content.gate.read().await;
-        self.store_block(*cid, block.data().to_vec()).await?;
+        self.store_block(*cid, data).await?;
         self.note_fresh(*cid);
         Ok(())
     }
@@ -109,8 +98,8 @@ impl Swarm {
     /// # Errors
     /// [`SwarmError::Store`], or [`SwarmError::Closed`] after shutdown.
     pub async fn local_block(&self, cid: &Cid) -> Result<Option<Vec<u8>>, SwarmError> {
-        match state(&self.store().await?, cid).await? {
-            State::Good(block) => Ok(Some(block.data().to_vec())),
+        match self.store().await?.read(cid).await? {
+            State::Good(data) => Ok(Some(data)),
             State::Damaged | State::Missing => Ok(None),
         }
     }
@@ -141,8 +130,8 @@ impl Swarm {
             .map(|p| parse_provider(p))
             .collect::<Result<Vec<_>, _>>()?;
         let store = self.store().await?;
-        match state(&store, cid).await? {
-            State::Good(block) => return Ok(block.data().to_vec()),
+        match store.read(cid).await? {
+            State::Good(data) => return Ok(data),
             State::Damaged | State::Missing => {}
         }
         let known: Vec<PeerId> = providers
@@ -159,8 +148,8 @@ impl Swarm {
         })
         .await?;
         // The block may have been stored before the fetch was registered.
-        if let State::Good(block) = state(&store, cid).await? {
-            return Ok(block.data().to_vec());
+        if let State::Good(data) = store.read(cid).await? {
+            return Ok(data);
         }
         let fetched = tokio::select! {
             fetched = tokio::time::timeout(timeout, fetched) => fetched,
@@ -172,8 +161,8 @@ impl Swarm {
                 self.note_fresh(*cid);
                 Ok(data)
             }
-            Ok(Ok(Fetched::Stored)) => match state(&store, cid).await? {
-                State::Good(block) => Ok(block.data().to_vec()),
+            Ok(Ok(Fetched::Stored)) => match store.read(cid).await? {
+                State::Good(data) => Ok(data),
                 State::Damaged | State::Missing => Err(SwarmError::NotFound(*cid)),
             },
             Ok(Err(_)) => Err(SwarmError::Closed),
@@ -209,7 +198,7 @@ impl Swarm {
     /// [`SwarmError::Store`], or [`SwarmError::Closed`] after shutdown.
     pub async fn has_block(&self, cid: &Cid) -> Result<bool, SwarmError> {
         Ok(matches!(
-            state(&self.store().await?, cid).await?,
+            self.store().await?.read(cid).await?,
             State::Good(_)
         ))
     }
@@ -221,8 +210,8 @@ impl Swarm {
     /// [`SwarmError::Closed`] after shutdown.
     pub async fn pin(&self, cid: &Cid) -> Result<(), SwarmError> {
         let store = self.store().await?;
-        match state(&store, cid).await? {
-            State::Good(_) => self.pin_with(&store, cid).await,
+        match store.read(cid).await? {
+            State::Good(_) => store.pin(cid).await,
             State::Damaged | State::Missing => Err(SwarmError::NotFound(*cid)),
         }
     }
@@ -232,11 +221,7 @@ impl Swarm {
     /// # Errors
     /// [`SwarmError::Store`], or [`SwarmError::Closed`] after shutdown.
     pub async fn unpin(&self, cid: &Cid) -> Result<(), SwarmError> {
-        let store = self.store().await?;
-        if store.is_pinned(cid).await.map_err(SwarmError::store)? {
-            store.remove_pin(cid).await.map_err(SwarmError::store)?;
-        }
-        Ok(())
+        self.store().await?.unpin(cid).await
     }
 
     /// Whether the block is pinned.
@@ -244,11 +229,7 @@ impl Swarm {
     /// # Errors
     /// [`SwarmError::Store`], or [`SwarmError::Closed`] after shutdown.
     pub async fn pinned(&self, cid: &Cid) -> Result<bool, SwarmError> {
-        self.store()
-            .await?
-            .is_pinned(cid)
-            .await
-            .map_err(SwarmError::store)
+        self.store().await?.is_pinned(cid).await
     }
 
     /// Reads every local block and checks its bytes against its CID. Changes nothing; damaged
@@ -260,9 +241,8 @@ impl Swarm {
     pub async fn verify_store(&self) -> Result<StoreCheck, SwarmError> {
         let store = self.store().await?;
         let mut check = StoreCheck::default();
-        let mut cids = store.list_blocks().await;
-        while let Some(cid) = cids.next().await {
-            match state(&store, &cid).await? {
+        for cid in store.blocks().await? {
+            match store.read(&cid).await? {
                 State::Good(_) => check.blocks += 1,
                 State::Damaged => {
                     check.blocks += 1;
@@ -273,16 +253,6 @@ impl Swarm {
         }
         check.damaged.sort();
         Ok(check)
-    }
-
-    async fn pin_with(&self, store: &Store, cid: &Cid) -> Result<(), SwarmError> {
-        if store.is_pinned(cid).await.map_err(SwarmError::store)? {
-            return Ok(());
-        }
-        store.pin(cid).local().await.map_err(SwarmError::store)?;
-        // The store syncs the pin's file but not the directories that name it.
-        let pins = self.shared.store_dir.join("datastore").join("pins");
-        sync_dirs(vec![pins.join(shard(cid)), pins]).await
     }
 
     pub(crate) fn blocks_dir(&self) -> PathBuf {
@@ -301,24 +271,6 @@ impl Drop for GivenUp<'_> {
         // If the queue is full, the next bitswap tick cancels the want.
         let given_up = Command::GivenUp { cid: *self.cid };
         let _ = self.swarm.shared.commands.try_send(given_up);
-    }
-}
-
-/// What the local store has under a CID.
-pub(crate) enum State {
-    Good(Block),
-    Damaged,
-    Missing,
-}
-
-pub(crate) async fn state(store: &Store, cid: &Cid) -> Result<State, SwarmError> {
-    match store.get_block_now(cid).await {
-        Ok(Some(block)) => Ok(State::Good(block)),
-        Ok(None) => Ok(State::Missing),
-        Err(error) => match error.downcast_ref::<io::Error>().map(io::Error::kind) {
-            Some(io::ErrorKind::InvalidData) => Ok(State::Damaged),
-            _ => Err(SwarmError::store(error)),
-        },
     }
 }
 
@@ -346,73 +298,6 @@ fn parse_provider(text: &str) -> Result<Multiaddr, SwarmError> {
 /// A multiaddr of nothing but the peer id: dialled at whatever address is known.
 fn peer_addr(peer: PeerId) -> Multiaddr {
     Multiaddr::empty().with(Protocol::P2p(peer))
-}
-
-/// The version 1 form of a CID, which the store uses as its key.
-pub(crate) fn v1(cid: &Cid) -> Cid {
-    Cid::new_v1(cid.codec(), *cid.hash())
-}
-
-/// The store's subdirectory for a CID: the next-to-last two characters of its text.
-pub(crate) fn shard(cid: &Cid) -> String {
-    let text = v1(cid).to_string();
-    let end = text.len().saturating_sub(1);
-    text.get(end.saturating_sub(2)..end)
-        .unwrap_or("_")
-        .to_owned()
-}
-
-/// The path of a block's file in the store `dir`.
-pub(crate) fn block_file(dir: &Path, cid: &Cid) -> PathBuf {
-    dir.join(shard(cid)).join(format!("{}.data", v1(cid)))
-}
-
-/// Reads a block from a node's data directory and checks it against its CID. The node need not be running.
-///
-/// # Errors
-/// [`io::ErrorKind::NotFound`] where it is not there, [`io::ErrorKind::InvalidData`] where it is
-/// damaged.
-pub fn stored_block(data_dir: &Path, cid: &Cid) -> io::Result<Vec<u8>> {
-    let data = std::fs::read(block_file(&store_dir(data_dir).join(BLOCKS), cid))?;
-    let block = Block::new(*cid, data);
-    let block = block.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    Ok(block.data().to_vec())
-}
-
-/// Where a node keeps its content.
-pub(crate) fn store_dir(data_dir: &Path) -> PathBuf {
-    data_dir.join("ipfs")
-}
-
-/// Syncs directories, so that their entries survive a power failure.
-pub(crate) async fn sync_dirs(dirs: Vec<PathBuf>) -> Result<(), SwarmError> {
-    let sync = move || {
-        dirs.iter()
-            .try_for_each(|dir| std::fs::File::open(dir)?.sync_all())
-    };
-    tokio::task::spawn_blocking(sync)
-        .await
-        .map_err(SwarmError::store)?
-        .map_err(SwarmError::store)
-}
-
-/// Removes temporary files of writes that a crash cut short; returns how many.
-pub(crate) fn clear_temporary_files(store_dir: &Path) -> io::Result<usize> {
-    let mut removed = 0;
-    for shard in std::fs::read_dir(store_dir.join("blockstore"))? {
-        let shard = shard?;
-        if !shard.file_type()?.is_dir() {
-            continue;
-        }
-        for file in std::fs::read_dir(shard.path())? {
-            let path = file?.path();
-            if path.extension().is_some_and(|extension| extension == "tmp") {
-                std::fs::remove_file(path)?;
-                removed += 1;
-            }
-        }
-    }
-    Ok(removed)
 }
 
 #[cfg(test)]
@@ -448,17 +333,5 @@ mod tests {
         assert_eq!(text, format!("/p2p/{peer}"));
         assert!(parse_provider("/ip4/127.0.0.1/tcp/1").is_ok());
         assert!(parse_provider("nonsense").is_err());
-    }
-
-    #[test]
-    fn temporary_files_are_cleared_and_blocks_are_not() {
-        let dir = tempfile::tempdir().unwrap();
-        let shard = dir.path().join("blockstore/ab");
-        std::fs::create_dir_all(&shard).unwrap();
-        for name in ["x.data", "x.data.77.0.tmp", "y.data.77.1.tmp"] {
-            std::fs::write(shard.join(name), b"z").unwrap();
-        }
-        assert_eq!(clear_temporary_files(dir.path()).unwrap(), 2);
-        assert!(shard.join("x.data").exists());
     }
 }

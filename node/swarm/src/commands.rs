@@ -425,7 +425,7 @@ impl NodeBehaviour {
         let resolved = self.resolved_sender.clone();
         // An address advertised by an untrusted peer must not make this node dial its own machine.
         let trusted = self.dialer.is_bootstrap(&peer);
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             let mut found = Vec::new();
             let asking = async {
                 for name in names {

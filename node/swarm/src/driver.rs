@@ -1,7 +1,4 @@
 //! The task that owns the libp2p swarm, and the transports underneath.
-//!
-//! The swarm is built here and not by rust-ipfs, whose own builder puts 34 protocols around ours: the
-//! compiler needs minutes for that type, and a node would poll them all.
 
 use std::collections::HashMap;
 use std::io;
@@ -96,7 +93,7 @@ impl Driver {
         let transports = transports(keypair, relay, setting.secret)?;
         let swarm = swarm::Swarm::new(transports, behaviour, local, setting.config);
         let (orders, receiver) = mpsc::channel(ORDERS);
-        tokio::spawn(run(swarm, receiver, setting.met));
+        pagi_api::spawn(run(swarm, receiver, setting.met));
         Ok(Driver(orders))
     }
 

@@ -14,7 +14,6 @@ use tokio::{
 use crate::{
     admission::Banned,
     behaviour::Target,
-    blocks::Store,
     commands::{Command, Publish},
     config::{SwarmLimits, parse_addr, parse_peer, split_peer},
     content,
@@ -24,8 +23,8 @@ use crate::{
     names::{Resolver, is_named, resolve},
     peers::PeerInfo,
     reach::{ReachInfo, is_link_local, scope},
-    start::store_is_free,
     stats::{Counters, SwarmStats},
+    store::{self, Store},
     whereabouts::{self, Whereabouts},
 };
 
@@ -484,7 +483,7 @@ impl Swarm {
             // The channel closes when the task has dropped the behaviour. The store's lock is released when
             // the last call that reads from it ends.
             self.shared.commands.closed().await;
-            while !store_is_free(&self.shared.store_dir) {
+            while !store::is_free(&self.shared.store_dir) {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };

@@ -1,9 +1,9 @@
 //! The network of a pagi node behind one cloneable handle, [`Swarm`].
 //!
-//! What runs underneath: libp2p, driven by one task (`driver.rs`), and the block store of rust-ipfs. The
+//! What runs underneath: libp2p, driven by one task (`driver.rs`), and a folder of blocks. The
 //! node's protocols (`behaviour.rs`) are bitswap, gossipsub with manual validation and peer scoring,
 //! request/response, Kademlia, identify, ping and optional mDNS, all but bitswap and ping under protocol
-//! names that carry the swarm's name. No type of either library appears in this crate's public API: peers
+//! names that carry the swarm's name. No type of libp2p appears in this crate's public API: peers
 //! and addresses are strings, content is named by [`cid::Cid`].
 //!
 //! ```no_run
@@ -23,6 +23,7 @@
 //! | `start.rs` | building the node and bringing up its listeners |
 //! | `driver.rs` | the task that owns the libp2p swarm, and the transports |
 //! | `handle.rs`, `blocks.rs` | the [`Swarm`] handle: network calls, calls for single blocks |
+//! | `store.rs` | blocks and their pins on disk |
 //! | `bitswap/` | blocks for others and from others, within bounds |
 //! | `content/` | files, folders, pins of whole DAGs, CAR files, garbage |
 //! | `inbound.rs` | what the network delivers: gossip, requests, peer events |
@@ -76,6 +77,7 @@ mod seen;
 mod shares;
 mod start;
 mod stats;
+mod store;
 mod trim;
 mod turns;
 mod watched;
@@ -84,7 +86,7 @@ mod whereabouts;
 pub use admission::Banned;
 #[doc(hidden)]
 pub use bitswap::message::reread_bitswap;
-pub use blocks::{StoreCheck, stored_block};
+pub use blocks::StoreCheck;
 #[doc(hidden)]
 pub use codec::{read_frame, write_frame};
 pub use config::{DEFAULT_SWARM, FIXED_LIMITS, Rate, SwarmConfig, SwarmLimits, SwarmOptions};
@@ -104,6 +106,7 @@ pub use reach::{Reach, ReachInfo, Reachability, RelayLimits};
 pub use request_slots::Places;
 pub use start::{LOG_FILTER, start, start_with};
 pub use stats::{PRESENT, SwarmStats};
+pub use store::stored_block;
 pub use whereabouts::Whereabouts;
 #[doc(hidden)]
 pub use whereabouts::{believed_whereabouts, whereabouts_record};

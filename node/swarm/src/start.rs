@@ -1,10 +1,8 @@
 //! Building a node: keys, transports, block store, behaviour, listeners.
 
-use std::fs::File;
 use std::io;
 use std::net::{IpAddr, TcpListener};
 use std::num::NonZeroUsize;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,11 +11,9 @@ use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
 use libp2p::pnet::PreSharedKey;
 use libp2p::{Multiaddr, PeerId};
-use rust_ipfs::repo::LockError;
 use tokio::sync::{RwLock, mpsc};
 
 use crate::behaviour::{NodeBehaviour, Setup};
-use crate::blocks::{self, Store, clear_temporary_files, sync_dirs};
 use crate::commands::Command;
 use crate::config::{Checked, CheckedOptions, SwarmConfig, SwarmLimits, SwarmOptions};
 use crate::driver::{Driver, Setting};
@@ -27,10 +23,11 @@ use crate::inbound::Inbound;
 use crate::names::or_system;
 use crate::protocol::Names;
 use crate::stats::Counters;
+use crate::store::{self, Store};
 
 /// Log directives (in the syntax of `tracing_subscriber::EnvFilter`) that silence routine events which the
 /// underlying libraries report as errors, such as a failed dial.
-pub const LOG_FILTER: &str = "rust_ipfs=warn,libp2p_gossipsub=error,libp2p_kad=error";
+pub const LOG_FILTER: &str = "libp2p_gossipsub=error,libp2p_kad=error";
 
 /// Capacity of the network task's command queue.
 const COMMANDS: usize = 256;
@@ -74,7 +71,7 @@ pub async fn start_with(
     let keypair = Keypair::ed25519_from_bytes(*config.secret_key).map_err(failed)?;
     let local: PeerId = keypair.public().to_peer_id();
     let names = Names::new(&config.swarm).map_err(failed)?;
-    let store_dir = blocks::store_dir(&config.data_dir);
+    let store_dir = store::store_dir(&config.data_dir);
     let counters = Arc::new(Counters::default());
     let limits = config.limits.clone();
     let counted = Arc::clone(&counters);
@@ -90,10 +87,10 @@ pub async fn start_with(
         announce,
         resolver: Arc::clone(&resolver),
         gated: options.gated,
-        blocks_dir: store_dir.join(blocks::BLOCKS),
+        blocks_dir: store_dir.join(store::BLOCKS),
         public: (!public_dht.is_empty()).then(|| config.swarm.clone()),
     };
-    let store = open_store(&store_dir).await?;
+    let store = Store::open(&store_dir).await?;
     let (behaviour, ends) = NodeBehaviour::new(&keypair, setup).map_err(failed)?;
     let setting = Setting {
         limits: connection_limits(&config.limits),
@@ -178,30 +175,6 @@ fn port_is_free(addr: &Multiaddr) -> io::Result<()> {
     }
 }
 
-/// Opens the block store, which no other node may have open.
-async fn open_store(store_dir: &Path) -> Result<Store, SwarmError> {
-    tokio::fs::create_dir_all(store_dir).await.map_err(failed)?;
-    let store = Store::new_fs(store_dir);
-    store
-        .init()
-        .await
-        .map_err(|error| match error.downcast_ref::<LockError>() {
-            Some(LockError::RepoInUse) => SwarmError::InUse {
-                path: store_dir.to_owned(),
-            },
-            _ => SwarmError::Start(error.into()),
-        })?;
-    match clear_temporary_files(store_dir) {
-        Ok(0) => {}
-        Ok(files) => tracing::info!(files, "cleared what interrupted writes left behind"),
-        Err(error) => tracing::warn!(%error, "cannot clear temporary files"),
-    }
-    // The directories may be new: sync them before any block goes into them.
-    let parent = store_dir.parent().map(Path::to_owned);
-    sync_dirs(parent.into_iter().chain([store_dir.to_owned()]).collect()).await?;
-    Ok(store)
-}
-
 fn connection_limits(limits: &SwarmLimits) -> ConnectionLimits {
     // Reserve a quarter of the connections for outbound dials.
     let incoming = limits.max_connections - limits.max_connections / 4;
@@ -215,12 +188,4 @@ fn connection_limits(limits: &SwarmLimits) -> ConnectionLimits {
 
 fn failed(error: impl std::error::Error + Send + Sync + 'static) -> SwarmError {
     SwarmError::Start(Box::new(error))
-}
-
-/// Whether no node has the block store open.
-pub(crate) fn store_is_free(store_dir: &Path) -> bool {
-    match File::open(store_dir.join("repo_lock")) {
-        Ok(file) => file.try_lock().is_ok(),
-        Err(_) => true,
-    }
 }

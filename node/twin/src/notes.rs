@@ -155,7 +155,7 @@ impl Mind {
         let notes = all.entry(twin_id.to_owned()).or_insert(notes);
         notes.look(self, twin_id)?;
         if !notes.unread.is_empty() && !std::mem::replace(&mut notes.is_being_read, true) {
-            tokio::spawn(self.clone().read_rest(twin_id.to_owned()));
+            pagi_api::spawn(self.clone().read_rest(twin_id.to_owned()));
         }
         Ok(notes)
     }
@@ -166,7 +166,7 @@ impl Mind {
             return;
         };
         let (mind, twin_id) = (self.clone(), twin_id.to_owned());
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             let mut all = mind.inner.notes.lock().await;
             if let Err(error) = mind.notes_of(&mut all, &twin_id, model) {
                 tracing::warn!(%error, "notes were not read");

@@ -428,7 +428,7 @@ impl Driver {
             }
         };
         let wire = self.parts.wire.clone();
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             let sent = match &to {
                 Recipient::Everyone => wire.gossip(bytes).await,
                 Recipient::Only(did) => wire.send(did, bytes).await,

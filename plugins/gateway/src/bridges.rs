@@ -302,7 +302,7 @@ impl Home {
         let (report, state) = watch::channel((stored, None));
         let stop = CancellationToken::new();
         let (home, name, stopped) = (self.clone(), name.to_owned(), stop.clone());
-        let task = tokio::spawn(async move {
+        let task = pagi_api::spawn(async move {
             let mut pause = Duration::from_secs(1);
             let run = async {
                 loop {

@@ -156,7 +156,7 @@ impl Connection {
             )))
         }) {
             Ok(service) => Ok(Self {
-                _subscription: AbortOnDropHandle::new(tokio::spawn(subscribe(
+                _subscription: AbortOnDropHandle::new(pagi_api::spawn(subscribe(
                     service.peer().clone(),
                     service.service().clone(),
                 ))),
@@ -315,7 +315,7 @@ struct CancelOnDrop(Option<(Peer<RoleClient>, RequestId)>);
 impl Drop for CancelOnDrop {
     fn drop(&mut self) {
         if let Some((peer, id)) = self.0.take() {
-            tokio::spawn(async move {
+            pagi_api::spawn(async move {
                 peer.notify_cancelled(CancelledNotificationParam::new(Some(id), None))
                     .await
             });

@@ -156,7 +156,7 @@ impl Server {
         let login = Box::pin(Login::begin(self, url, challenge.as_deref())).await?;
         self.state().login = Some((
             login.url(),
-            AbortOnDropHandle::new(tokio::spawn(self.clone().await_login(login))),
+            AbortOnDropHandle::new(pagi_api::spawn(self.clone().await_login(login))),
         ));
         Ok(None)
     }
@@ -299,7 +299,7 @@ impl Server {
                 .inspect_err(|fault| self.record(fault))?,
         );
         self.state().connection = Some(connection.clone());
-        tokio::spawn(watch(
+        pagi_api::spawn(watch(
             Arc::downgrade(self),
             Arc::downgrade(&connection),
             connection.service.service().clone(),

@@ -112,7 +112,7 @@ reach() {
   local name=$1 host=$2
   shift 2
   mkfifo "$work/$name.in"
-  ip netns exec "$host" env RUST_LOG="${RUST_LOG:-pagi_swarm=info,connexa=off,rust_ipfs=off,libp2p=off}" \
+  ip netns exec "$host" env RUST_LOG="${RUST_LOG:-pagi_swarm=info,libp2p=off}" \
     "$REACH" --data "$work/$name" "$@" <"$work/$name.in" >"$work/$name.out" 2>"$work/$name.log" &
   pids+=($!)
   exec {fd}>"$work/$name.in"

@@ -75,7 +75,7 @@ impl ContentNode {
     /// Announces content in the DHT, in the background.
     fn announce(&self, cid: Cid) {
         let swarm = self.swarm.clone();
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             let announced = swarm.provide(&cid).await;
             if let Err(error) = announced.and(swarm.provide_publicly(&cid).await) {
                 tracing::debug!(%cid, %error, "content was not announced in the DHT");

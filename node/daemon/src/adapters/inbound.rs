@@ -72,13 +72,13 @@ pub fn deliver(inbound: Inbound, rooms: Arc<Rooms>) -> Vec<JoinHandle<()>> {
     };
     let (network, hive) = (rooms.network.clone(), rooms.hive.clone());
     vec![
-        tokio::spawn(rooms.clone().sort(gossip, queues)),
-        tokio::spawn(rooms.clone().post(posting)),
-        tokio::spawn(rooms.clone().vote(voting)),
-        tokio::spawn(votes::count(network, hive, cast)),
-        tokio::spawn(rooms.clone().read(reading)),
-        tokio::spawn(rooms.clone().watch(peers)),
-        tokio::spawn(rooms.serve(requests, ballots)),
+        pagi_api::spawn(rooms.clone().sort(gossip, queues)),
+        pagi_api::spawn(rooms.clone().post(posting)),
+        pagi_api::spawn(rooms.clone().vote(voting)),
+        pagi_api::spawn(votes::count(network, hive, cast)),
+        pagi_api::spawn(rooms.clone().read(reading)),
+        pagi_api::spawn(rooms.clone().watch(peers)),
+        pagi_api::spawn(rooms.serve(requests, ballots)),
     ]
 }
 
@@ -149,7 +149,7 @@ impl Rooms {
                     self.gate.arrived(&peer_id).await;
                     self.network.log.peer(&peer_id, true).await;
                     let board = self.board.clone();
-                    tokio::spawn(async move { board.ask(&peer_id).await });
+                    pagi_api::spawn(async move { board.ask(&peer_id).await });
                 }
                 PeerEvent::Subscribed { topic, peer_id } if self.gate.has_peer(&peer_id) => {
                     if topic == self.network.topics.coordination {
@@ -193,7 +193,7 @@ impl Rooms {
                 Some(Request::Vote) => votes::queue(&ballots, request),
                 Some(kind) => {
                     let (rooms, places) = (self.clone(), places.clone());
-                    tokio::spawn(async move {
+                    pagi_api::spawn(async move {
                         let _place = places.take(&peer).await;
                         rooms.answer(kind, request).await;
                     });

@@ -107,7 +107,7 @@ impl NodeModels for ModelRoom {
     async fn reload(&self) -> Result<ModelsView, ApiError> {
         let applied = Config::load(&self.data_dir).and_then(|config| self.apply(&config));
         applied.map_err(|error| ApiError::invalid(format!("{}; {}", error.cause, error.next)))?;
-        tokio::spawn(self.mind.clone().read_ahead());
+        pagi_api::spawn(self.mind.clone().read_ahead());
         Ok(self.own())
     }
 

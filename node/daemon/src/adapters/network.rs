@@ -67,7 +67,7 @@ impl Network {
         let place = self.under_way.clone().acquire_owned().await;
         let place = place.map_err(failed)?;
         let (swarm, topic) = (self.swarm.clone(), self.topics.coordination.clone());
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             if let Err(error) = swarm.publish(&topic, data).await {
                 tracing::debug!(%error, "a logged message was not gossiped");
             }
@@ -111,7 +111,7 @@ impl Gossip for Network {
             return;
         }
         let (swarm, peer, reason) = (self.swarm.clone(), peer.to_owned(), reason.to_owned());
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             if let Err(error) = swarm.ban_peer(&peer, Some(BAN), &reason).await {
                 tracing::debug!(peer, %error, "a peer could not be kept away");
             }
@@ -125,7 +125,7 @@ impl Content for Network {
         let cid = self.swarm.put_block(block, true).await.map_err(failed)?;
         // Finding the block through the DHT is a convenience; gossip names who has it.
         let swarm = self.swarm.clone();
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             if let Err(error) = swarm.provide(&cid).await {
                 tracing::debug!(%cid, %error, "the block was not announced in the DHT");
             }

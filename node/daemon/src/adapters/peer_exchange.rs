@@ -25,7 +25,7 @@ const AGAIN: [Duration; 3] = [
 
 /// Asks neighbours, one at a time, whenever a node appears that no peer had reported.
 pub fn spawn(swarm: Swarm, hive: Hive, gate: Gate) -> JoinHandle<()> {
-    tokio::spawn(async move {
+    pagi_api::spawn(async move {
         let chance = RandomState::new();
         let mut round = 0_u64;
         loop {

@@ -318,7 +318,7 @@ pub async fn metrics(
 
 /// Stores the remembered peers shortly after a peer connects, and periodically.
 pub fn keep_peers(store: Store, swarm: Swarm, came: std::sync::Arc<Notify>) -> JoinHandle<()> {
-    tokio::spawn(async move {
+    pagi_api::spawn(async move {
         loop {
             tokio::select! {
                 () = came.notified() => tokio::time::sleep(SETTLE).await,

@@ -67,7 +67,7 @@ fn schedule_goal(scheduler: Arc<Scheduler>) -> Native {
                     ..read(parameters)?
                 };
                 // Spawned, so that stopping the goal cannot leave the schedule half added.
-                let made = tokio::spawn(async move { scheduler.add(spec).await })
+                let made = pagi_api::spawn(async move { scheduler.add(spec).await })
                     .await
                     .map_err(failed)?
                     .map_err(failed)?;

@@ -76,10 +76,10 @@ impl Running {
         ));
         pumps.extend(node.mail_tasks()?);
         if config.mailbox.collect {
-            pumps.push(tokio::spawn(waiting.collector.run()));
+            pumps.push(pagi_api::spawn(waiting.collector.run()));
         }
         let stop_work = CancellationToken::new();
-        let work = tokio::spawn(waiting.driver.run(stop_work.clone()));
+        let work = pagi_api::spawn(waiting.driver.run(stop_work.clone()));
 
         node.announce_twins()
             .await
@@ -89,7 +89,7 @@ impl Running {
         node.a2a.get_or_init(|| a2a);
         pumps.extend(node.upkeep(waiting.plugins_seen));
         Ok(Self {
-            schedules: tokio::spawn(node.scheduler.clone().drive()),
+            schedules: pagi_api::spawn(node.scheduler.clone().drive()),
             node,
             pumps,
             work,
@@ -189,9 +189,9 @@ impl PagiNode {
         let (swarm, identity) = (self.swarm.clone(), self.identity.clone());
         let (outbox, sweeper) = (self.mind.clone(), self.keeper.clone());
         Ok([
-            tokio::spawn(address_record::announce(swarm, identity, self.mind.clone())),
-            tokio::spawn(async move { sweeper.sweep().await }),
-            tokio::spawn(async move { outbox.run_outbox().await }),
+            pagi_api::spawn(address_record::announce(swarm, identity, self.mind.clone())),
+            pagi_api::spawn(async move { sweeper.sweep().await }),
+            pagi_api::spawn(async move { outbox.run_outbox().await }),
         ])
     }
 
@@ -199,15 +199,15 @@ impl PagiNode {
     fn upkeep(&self, plugins_seen: Option<Sight>) -> [JoinHandle<()>; 9] {
         let gateway = self.gateway.clone();
         [
-            tokio::spawn(async move { gateway.watch(plugins_seen).await }),
+            pagi_api::spawn(async move { gateway.watch(plugins_seen).await }),
             peer_exchange::spawn(self.swarm.clone(), self.hive.clone(), self.gate.clone()),
-            tokio::spawn(self.board.clone().keep_asking()),
-            tokio::spawn(self.board.updater.clone().drive()),
-            tokio::spawn(self.heard.clone().watch()),
-            tokio::spawn(content::announce_pins(self.swarm.clone())),
-            tokio::spawn(self.mind.clone().read_ahead()),
-            tokio::spawn(self.copies.clone().watch(self.swarm.clone())),
-            tokio::spawn(self.activity.clone().count(&self.store)),
+            pagi_api::spawn(self.board.clone().keep_asking()),
+            pagi_api::spawn(self.board.updater.clone().drive()),
+            pagi_api::spawn(self.heard.clone().watch()),
+            pagi_api::spawn(content::announce_pins(self.swarm.clone())),
+            pagi_api::spawn(self.mind.clone().read_ahead()),
+            pagi_api::spawn(self.copies.clone().watch(self.swarm.clone())),
+            pagi_api::spawn(self.activity.clone().count(&self.store)),
         ]
     }
 }

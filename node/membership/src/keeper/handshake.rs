@@ -65,7 +65,7 @@ impl Keeper {
             claims: claim.into_iter().collect(),
         })?;
         let (swarm, commands) = (self.swarm.clone(), self.commands.clone());
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             let answer = match swarm.request(&peer, request, ANSWER_TIME).await {
                 Ok(bytes) => from_dag_cbor::<Answer>(&bytes).ok().map(Box::new),
                 Err(error) => {
@@ -109,7 +109,7 @@ impl Keeper {
             && let Ok(peer) = did.peer_id()
         {
             let (swarm, commands) = (self.swarm.clone(), self.commands.clone());
-            tokio::spawn(async move { pull(&swarm, &commands, &peer).await });
+            pagi_api::spawn(async move { pull(&swarm, &commands, &peer).await });
         }
     }
 
@@ -148,7 +148,7 @@ impl Keeper {
         });
         let reason = format!("refused by the gate: {reason}");
         let swarm = self.swarm.clone();
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             let connected = swarm
                 .peers()
                 .await

@@ -215,7 +215,7 @@ impl Keeper {
     pub(super) fn gossip(&self, notice: &Notice) -> Result<(), ContentError> {
         let data = to_dag_cbor(notice)?;
         let (swarm, topic) = (self.swarm.clone(), self.topic.clone());
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             if let Err(error) = swarm.publish(&topic, data).await {
                 tracing::debug!(%error, "a notice was not sent");
             }
@@ -242,7 +242,7 @@ impl Keeper {
             return;
         };
         let (swarm, commands) = (self.swarm.clone(), self.commands.clone());
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             let Ok(bytes) = swarm.request(&forwarder, request, ANSWER_TIME).await else {
                 return;
             };

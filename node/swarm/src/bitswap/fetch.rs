@@ -15,7 +15,7 @@ use cid::Cid;
 use libp2p::PeerId;
 
 use super::message::{Ask, Entry};
-use crate::blocks::v1;
+use crate::store::v1;
 
 /// Head start of the first peer asked, before all peers are asked.
 const ALONE: Duration = Duration::from_millis(300);

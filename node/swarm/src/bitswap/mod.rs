@@ -37,9 +37,9 @@ use libp2p::{Multiaddr, PeerId};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Interval, MissedTickBehavior};
 
-use crate::blocks::v1;
 use crate::gate::Gate;
 use crate::stats::Counters;
+use crate::store::v1;
 
 use fetch::{Fetcher, Received};
 use handler::{Frame, FromConnection, Handler, ToConnection};

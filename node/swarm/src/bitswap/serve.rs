@@ -6,10 +6,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cid::Cid;
-use rust_ipfs::Block;
 
 use super::message::{Ask, Entry, MAX_BLOCK_BYTES};
-use crate::blocks::{block_file, v1};
+use crate::store::{block_file, read_block, v1};
 
 /// Blocks up to this size in bytes are sent even if only their presence was requested; Kubo's own bound.
 const SMALL: u64 = 1024;
@@ -237,17 +236,14 @@ pub(crate) fn look_up(dir: &Path, batch: Vec<Wanted>) -> Found {
 
 /// Reads a block; `None` if it exists and only its presence is to be reported.
 fn look(dir: &Path, wanted: &Wanted) -> io::Result<Option<Vec<u8>>> {
-    let path = block_file(dir, &wanted.cid);
-    let size = std::fs::metadata(&path)?.len();
+    let size = std::fs::metadata(block_file(dir, &wanted.cid))?.len();
     if size > MAX_BLOCK_BYTES as u64 {
         return Err(io::ErrorKind::NotFound.into());
     }
     if !wanted.block && size > SMALL {
         return Ok(None);
     }
-    let block = Block::new_unchecked(wanted.cid, std::fs::read(&path)?);
-    block.verify()?;
-    Ok(Some(block.data().to_vec()))
+    read_block(dir, &wanted.cid).map(Some)
 }
 
 #[cfg(test)]

@@ -6,16 +6,14 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use cid::Cid;
-use futures::StreamExt;
-use rust_ipfs::repo::PinMode;
 use serde::Serialize;
 
 use super::error::ContentError;
 use super::walk::links;
 use super::{dagpb::RAW, pins};
-use crate::blocks::{State, block_file, state, v1};
 use crate::error::SwarmError;
 use crate::handle::Swarm;
+use crate::store::{State, block_file, v1};
 
 /// How long a newly stored or fetched block is kept without a pin: the caller may be about to pin it, or to
 /// put it into a folder.
@@ -116,19 +114,8 @@ impl Swarm {
         let mut collected = Collected::default();
         let mut marked: HashSet<Cid> = HashSet::new();
 
-        let mut direct = store.list_pins(None).await;
-        let mut roots = Vec::new();
-        while let Some(pin) = direct.next().await {
-            match pin.map_err(ContentError::store)? {
-                (cid, PinMode::Recursive) => roots.push(cid),
-                (cid, _) => {
-                    marked.insert(v1(&cid));
-                }
-            }
-        }
-        roots.extend(self.roots().await?.into_iter().map(|pin| pin.cid));
+        let mut roots: Vec<Cid> = self.roots().await?.iter().map(|pin| pin.cid).collect();
         roots.extend(keep);
-        let direct = std::mem::take(&mut marked);
         for root in roots {
             collected.missing += self.mark(root, &mut marked, true).await?;
         }
@@ -140,7 +127,8 @@ impl Swarm {
                 false => self.mark(root, &mut marked, false).await?,
             };
         }
-        marked.extend(direct);
+        // Marked last: a marked block is not walked, and one of these may also be below a root.
+        marked.extend(store.pins().await?.iter().map(v1));
         let needed = marked.len();
         if let Ok(mut fresh) = self.shared.content.fresh.lock() {
             fresh.forget(&below_released, Instant::now());
@@ -158,12 +146,12 @@ impl Swarm {
         }
         collected.fresh = (marked.len() - needed) as u64;
 
-        let mut blocks = match released {
-            Some(_) => futures::stream::iter(below_released).boxed(),
-            None => store.list_blocks().await,
+        let blocks = match released {
+            Some(_) => below_released.into_iter().collect(),
+            None => store.blocks().await?,
         };
         let mut doomed = Vec::new();
-        while let Some(cid) = blocks.next().await {
+        for cid in blocks {
             match marked.contains(&v1(&cid)) {
                 true => collected.kept += 1,
                 false => doomed.push(cid),
@@ -214,9 +202,9 @@ impl Swarm {
                 }
                 continue;
             }
-            match state(&store, &cid).await? {
+            match store.read(&cid).await? {
                 // A codec that is not known here has no links that could be followed.
-                State::Good(block) => open.extend(links(&cid, block.data()).unwrap_or_default()),
+                State::Good(data) => open.extend(links(&cid, &data).unwrap_or_default()),
                 State::Missing => missing += 1,
                 State::Damaged if needed => return Err(ContentError::Damaged(cid)),
                 State::Damaged => {}

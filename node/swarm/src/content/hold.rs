@@ -13,7 +13,7 @@ use super::{
     pins,
     walk::{BlockSource, Blocks, DagLimits},
 };
-use crate::{blocks::sync_dirs, config::parse_peer, error::SwarmError, handle::Swarm};
+use crate::{config::parse_peer, error::SwarmError, handle::Swarm};
 
 /// Disk page size in bytes. Each block is a file and takes whole pages.
 const PAGE: u64 = 4096;
@@ -59,7 +59,7 @@ impl Swarm {
         measure(source, root, max_bytes).await?;
         let _gate = self.shared.content.gate.read().await;
         let bytes = measure(self.local_source(), root, max_bytes).await?;
-        sync_dirs(vec![self.blocks_dir()]).await?;
+        self.store().await?.sync_blocks().await?;
         Ok(bytes)
     }
 

@@ -6,8 +6,6 @@ use cid::Cid;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
 use pagi_macros::dyn_async;
-use rust_ipfs::Block;
-use rust_ipfs::repo::PinMode;
 use serde::Serialize;
 use tokio::sync::mpsc;
 
@@ -18,9 +16,9 @@ use super::error::ContentError;
 use super::pins::{self, Pin};
 use super::read::{self, Entry, FileReader};
 use super::walk::{BlockSource, Blocks, DagLimits};
-use crate::blocks::sync_dirs;
 use crate::error::SwarmError;
 use crate::handle::Swarm;
+use crate::store::verify;
 
 /// Number of imported blocks at which a batch is written.
 const BATCH: usize = 64;
@@ -78,7 +76,7 @@ impl Swarm {
         while blocks.next().await?.is_some() {
             count += 1;
         }
-        sync_dirs(vec![self.blocks_dir()]).await?;
+        self.store().await?.sync_blocks().await?;
         self.pin_root(root, name).await?;
         Ok(count)
     }
@@ -104,21 +102,12 @@ impl Swarm {
     pub async fn pins(&self) -> Result<Vec<Pin>, ContentError> {
         let store = self.store().await?;
         let mut pins = self.roots().await?;
-        let mut single = Vec::new();
-        let mut listed = store.list_pins(None).await;
-        while let Some(pin) = listed.next().await {
-            let (cid, mode) = pin.map_err(ContentError::store)?;
-            if mode != PinMode::Indirect {
-                single.push(Pin {
-                    cid,
-                    recursive: mode == PinMode::Recursive,
-                    name: None,
-                    at_ms: 0,
-                });
-            }
-        }
-        single.sort_by_key(|pin| pin.cid);
-        pins.extend(single);
+        pins.extend(store.pins().await?.into_iter().map(|cid| Pin {
+            cid,
+            recursive: false,
+            name: None,
+            at_ms: 0,
+        }));
         Ok(pins)
     }
 
@@ -285,16 +274,14 @@ impl Intake {
                         continue;
                     }
                     self.bytes += data.len() as u64;
-                    let block = Block::new_unchecked(cid, data);
-                    block.verify().map_err(|error| match error.kind() {
+                    verify(&cid, &data).map_err(|error| match error.kind() {
                         std::io::ErrorKind::InvalidData => {
                             fault(format!("the bytes of {cid} do not fit it"))
                         }
                         _ => fault(format!("the hash function of {cid} is not known here")),
                     })?;
-                    let (cid, data) = block.into_inner();
                     self.open_bytes += data.len();
-                    self.open.push((cid, data.to_vec()));
+                    self.open.push((cid, data));
                 }
             }
         }

@@ -101,7 +101,7 @@ impl Walk {
         for item in self.queue.iter_mut().take(AHEAD) {
             if item.fetch.is_none() {
                 let (source, cid) = (Arc::clone(&self.source), item.cid);
-                let fetch = tokio::spawn(async move { block(&*source, &cid).await });
+                let fetch = pagi_api::spawn(async move { block(&*source, &cid).await });
                 item.fetch = Some(AbortOnDropHandle::new(fetch));
             }
         }

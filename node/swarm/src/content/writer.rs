@@ -1,7 +1,6 @@
-//! Many blocks to disk at once, in the layout of rust-ipfs's store.
+//! Many blocks to disk at once, in the layout of [`crate::store`].
 //!
-//! rust-ipfs writes block by block: a file, a sync, a link, a sync of the directory, all under one lock.
-//! Here the files of a batch are written first and synced together on several threads, so that the disk's
+//! The files of a batch are written first and synced together on several threads, so that the disk's
 //! journal needs few commits. Then they are renamed, and the directories are synced once, at the end. A
 //! block gets its final name only when its bytes are on disk, so a crash leaves only whole blocks, and
 //! temporary files that the next start removes.
@@ -12,7 +11,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::blocks::{shard, v1};
+use crate::store::{shard, v1};
 
 use super::build::Made;
 

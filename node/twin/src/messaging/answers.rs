@@ -181,7 +181,7 @@ impl Mind {
 
     pub(super) fn start_research(&self, question: InboxMessage) {
         let mind = self.clone();
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             let Ok(_place) = mind.inner.researching.acquire().await else {
                 return;
             };

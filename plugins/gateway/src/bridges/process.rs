@@ -103,7 +103,7 @@ impl Process {
             return Err(broke(name, "has no pipes"));
         };
         let (bridge, mut log) = (name.to_owned(), BufReader::new(log).split(b'\n'));
-        tokio::spawn(async move {
+        pagi_api::spawn(async move {
             while let Ok(Some(line)) = log.next_segment().await {
                 tracing::warn!(bridge, "{}", String::from_utf8_lossy(&line).trim());
             }
