@@ -3,9 +3,9 @@
 Kubo comes as the library of the Python package `ipfs-node`. Before it starts its bootstrap list is
 emptied, its listeners are put on loopback, and AutoConf, mDNS, relays, hole punching, port mapping and
 AutoNAT are switched off, so that it talks to nobody but the nodes it is told to dial. It gets an Ed25519
-identity, since that is the one kind of key our nodes take.
+identity, as Kubo makes today.
 
-Usage: ipfs_kubo.py FOLDER [LISTEN-MULTIADDR]
+Usage: ipfs_kubo.py ABSOLUTE-FOLDER [LISTEN-MULTIADDR]
 """
 
 import base64
@@ -18,6 +18,10 @@ import time
 # The library prints to standard output, which is for answers alone.
 answers = os.fdopen(os.dup(1), 'w')
 os.dup2(2, 1)
+
+# On import, the library loads `plugins` in the current folder as its own; the project has a folder of that name.
+os.makedirs(sys.argv[1], exist_ok=True)
+os.chdir(sys.argv[1])
 
 from libkubo import c_str, from_c_str, libkubo  # noqa: E402
 
@@ -80,7 +84,6 @@ def run(command, argument, *more):
     raise ValueError(command)
 
 
-os.makedirs(sys.argv[1], exist_ok=True)
 libkubo.CreateRepo(c_str(repo))
 configure()
 status = libkubo.RunNode(c_str(repo))
