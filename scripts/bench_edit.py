@@ -16,8 +16,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 # The first of each that a checkout has.
 FILES = {
     "command line": ["node/cli/src/status.rs", "node/daemon/src/cli/status.rs"],
-    "mind": ["node/twin/src/context.rs"],
-    "network": ["node/swarm/src/trim.rs"],
+    "mind": ["node/mind/twin/src/context.rs"],
+    "network": ["node/net/swarm/src/trim.rs"],
 }
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The rooms' one-way dependencies: no network in the mind and the hive, libp2p in node/swarm alone.
+# The rooms' one-way dependencies: no network in the mind and the hive, libp2p in node/net/swarm alone.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Honest nodes under attack, the long version of node/swarm/tests/it/hostile.rs: 30 % attackers, 1,000
+# Honest nodes under attack, the long version of node/net/swarm/tests/it/hostile.rs: 30 % attackers, 1,000
 # identities from one address. Runs every attack at once, or with --each one by one and then all at
-# once; prints a JSON document for each run (see node/swarm/examples/hostile) and at last a table. Ends
+# once; prints a JSON document for each run (see node/net/swarm/examples/hostile) and at last a table. Ends
 # with 1, and says why, where
 # - less than 99 % of the honest messages arrived, or a look-up led astray,
 # - an honest node was banned, or nobody was for an attack that must earn it,

@@ -70,7 +70,7 @@ def equip(node, tools, url):
                       "read_only": True, "idempotent": True}
         node.post("/register_tool", {"tool": definition})
     if "text_stats" not in have:
-        node.post("/plugins", {"path": str(HERE.parent / "plugins/text_stats")})
+        node.post("/plugins", {"path": str(HERE.parent / "plugins/examples/text_stats")})
 
 
 def twin(node):

@@ -238,7 +238,7 @@ def compare(binary, baseline, enforce):
     with Swarm(binary, 1) as new, Swarm(baseline, 1) as old:
         for swarm in (new, old):
             swarm.start()
-            pagi(swarm.nodes[0], "plugin", "install", ROOT / "plugins/text_stats")
+            pagi(swarm.nodes[0], "plugin", "install", ROOT / "plugins/examples/text_stats")
         now, before = medians([(swarm.nodes[0], "text_stats", {"text": TEXT}) for swarm in (new, old)])
     print(f"core WASM p50: {now:.3f} ms, baseline {before:.3f} ms, ratio {now / before:.2f}")
     if enforce:

@@ -72,7 +72,7 @@ fn every_command_of_the_manual_parses() {
         "tool allow calculator --deny --twin a",
         "tool remove n",
         "plugin list",
-        "plugin install plugins/text_stats",
+        "plugin install plugins/examples/text_stats",
         "plugin remove text_stats",
         "playbook show --toml",
         "playbook log",

@@ -8,4 +8,4 @@ if ! command -v componentize-py >/dev/null; then
     python3 -m venv .build
     .build/bin/pip install --quiet componentize-py==0.25.1
 fi
-componentize-py -d ../../wit -w plugin componentize app -o plugin.wasm
+componentize-py -d ../wit -w plugin componentize app -o plugin.wasm

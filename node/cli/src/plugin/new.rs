@@ -1,4 +1,4 @@
-//! `pagi plugin new`: a folder from `plugins/templates` that builds and installs.
+//! `pagi plugin new`: a folder from `plugins/examples/templates` that builds and installs.
 
 use std::{
     fs,
@@ -17,7 +17,7 @@ const LONGEST_NAME: usize = 64;
 
 macro_rules! template {
     ($path:literal) => {
-        include_str!(concat!("../../../../plugins/templates/", $path))
+        include_str!(concat!("../../../../plugins/examples/templates/", $path))
     };
 }
 

@@ -1,4 +1,4 @@
-//! Several users of one node. The tests of `node/control` walk all routes and pair a phone.
+//! Several users of one node. The tests of `node/api/rest` walk all routes and pair a phone.
 
 use serde_json::json;
 

@@ -303,7 +303,10 @@ async fn a_goal_that_a_plugin_could_do_names_it_and_how_to_allow_it() {
     let home = Home::new();
     let _node = home.start().await;
     home.json(&["twin", "create", "--name", "Ada"]).await;
-    let plugin = concat!(env!("CARGO_MANIFEST_DIR"), "/../../plugins/text_stats");
+    let plugin = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../plugins/examples/text_stats"
+    );
     let goal = "Count the words of \"one two three\"";
     let allow = "pagi tool allow text_stats";
     let before = home.pagi(&["ask", goal]).await;

@@ -11,7 +11,10 @@ use crate::{
 };
 
 fn text_stats() -> String {
-    let plugins = concat!(env!("CARGO_MANIFEST_DIR"), "/../../plugins/text_stats");
+    let plugins = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../plugins/examples/text_stats"
+    );
     let found = std::fs::canonicalize(plugins).unwrap();
     found.to_str().unwrap().to_owned()
 }

@@ -1,4 +1,4 @@
-//! Storage that stays, between real nodes. The decisions have their tests in `node/pinning`.
+//! Storage that stays, between real nodes. The decisions have their tests in `node/net/pinning`.
 
 use std::fs;
 

@@ -9,7 +9,8 @@ async fn a_login_works_once_and_every_file_of_the_page_is_served() {
     let home = Home::new();
     let node = home.start().await;
     let browser = node.stranger();
-    for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../control/web")).unwrap() {
+    for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../api/rest/web")).unwrap()
+    {
         let path =
             format!("/ui/{}", file.unwrap().file_name().display()).replace("ui/index.html", "");
         assert!(

@@ -4,7 +4,7 @@ use std::{fs, io, path::PathBuf};
 
 use serde_json::{Value, json};
 
-wit_bindgen::generate!({ path: "../../wit", world: "plugin" });
+wit_bindgen::generate!({ path: "../wit", world: "plugin" });
 
 const LISTED_FILES: usize = 10;
 

@@ -1,4 +1,4 @@
-//! The first-party plugin `plugins/text_stats`, as shipped.
+//! The first-party plugin `plugins/examples/text_stats`, as shipped.
 
 use pagi_plugin_host::{Caller, HostConfig, ToolHost};
 use proptest::prelude::*;
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::path::PathBuf;
 
 fn folder() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../text_stats")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../examples/text_stats")
 }
 
 /// Set this to write `plugin.wasm` anew instead of comparing.

@@ -1,4 +1,4 @@
-//! WebAssembly components of the world in `plugins/wit`, with WASI 0.2 and the powers that the user granted.
+//! WebAssembly components of the world in `plugins/examples/wit`, with WASI 0.2 and the powers that the user granted.
 //!
 //! An instance is reused for the next call of the same twin, since starting an interpreter costs far more than a
 //! call. One that failed or was interrupted is dropped.
@@ -145,7 +145,7 @@ impl ComponentRuntime {
                 .map_err(bad)?;
             if component.get_export_index(None, EXPORT).is_none() {
                 return Err(ToolError::bad_guest(
-                    "it exports no function `call`; plugins/wit has the interface",
+                    "it exports no function `call`; plugins/examples/wit has the interface",
                 ));
             }
             let linked = linker.instantiate_pre(&component).map_err(bad)?;
