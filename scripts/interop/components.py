@@ -198,8 +198,7 @@ def check_template(node, folder, granted, other):
 def check_examples(node, granted, other):
     """Builds copies of the examples, so that the source tree stays clean."""
     work = node.folder.parent
-    for part in ("wit", "examples"):
-        shutil.copytree(ROOT / "plugins" / part, work / part, ignore=shutil.ignore_patterns(".build"))
+    shutil.copytree(ROOT / "plugins/examples", work / "examples", ignore=shutil.ignore_patterns(".build"))
     size = {"files": 1, "bytes": len(TEXT), "largest": [{"path": f"{granted}/a.txt", "bytes": len(TEXT)}]}
     for name, tool, file, expected in [("folder_size", "folder_size", "", size),
                                        ("line_count", "count_lines", "a.txt", {"lines": 2})]:

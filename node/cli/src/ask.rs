@@ -83,6 +83,7 @@ pub async fn ask(args: AskArgs, ctx: &Context) -> anyhow::Result<()> {
     let request = |goal| GoalRequest {
         attended: approvals::can_ask(ctx),
         attachments: attachments.clone(),
+        conversation: None,
         ..GoalRequest::new(goal)
     };
     if let Some(goal) = goal {
@@ -190,7 +191,7 @@ async fn reach(
             "`pagi audit` shows by which rule; `pagi playbook show` shows the rules",
         )
         .into()),
-        GoalStatus::Failed => Err(CliError::after_output(
+        GoalStatus::Failed | GoalStatus::Waiting | GoalStatus::Unsure => Err(CliError::after_output(
             "the goal was not reached",
             "see the output for what is missing; `pagi tool list` shows what the twin can use",
         )
@@ -320,6 +321,7 @@ fn ending(outcome: &Interaction, quiet: bool) -> String {
         GoalStatus::Completed => render::good("completed"),
         GoalStatus::Refused => render::warn("refused"),
         GoalStatus::Failed if !outcome.approvals.is_empty() => render::warn("waits for you"),
+        GoalStatus::Waiting | GoalStatus::Unsure => render::warn("waits for you"),
         GoalStatus::Failed => render::bad("failed"),
     };
     let mut facts = vec![
@@ -382,6 +384,10 @@ mod tests {
 
     fn outcome(status: GoalStatus) -> Interaction {
         Interaction {
+            goal_id: "1".into(),
+            sources: Vec::new(),
+            choices: Vec::new(),
+            missing: Vec::new(),
             twin_id: "t".into(),
             goal: "g".into(),
             status,

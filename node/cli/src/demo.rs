@@ -368,6 +368,8 @@ fn status(status: GoalStatus) -> &'static str {
         GoalStatus::Completed => "completed",
         GoalStatus::Refused => "refused",
         GoalStatus::Failed => "failed",
+        GoalStatus::Waiting => "waiting",
+        GoalStatus::Unsure => "unsure",
     }
 }
 

@@ -106,7 +106,7 @@ impl Server {
         let state = match status {
             GoalStatus::Completed => TaskState::Completed,
             GoalStatus::Refused => TaskState::Rejected,
-            GoalStatus::Failed => TaskState::Failed,
+            GoalStatus::Failed | GoalStatus::Waiting | GoalStatus::Unsure => TaskState::Failed,
         };
         let mut change = |record: &mut Record| {
             let mut events = Vec::new();
@@ -158,6 +158,7 @@ impl Server {
             origin: Origin::Visitor,
             budget: Some(Budget::default()),
             attachments: asked.attachments,
+            conversation: None,
             ..GoalRequest::new(asked.goal)
         };
         let _turn = self.running.acquire().await.map_err(internal)?;

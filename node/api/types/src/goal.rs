@@ -166,6 +166,9 @@ pub struct GoalRequest {
     /// Files that the goal is about. They are not remembered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub attachments: Vec<Attachment>,
+    /// Names the conversation, such as a chat room. A question is answered only by a goal of the same conversation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conversation: Option<String>,
 }
 
 impl GoalRequest {
@@ -177,6 +180,7 @@ impl GoalRequest {
             attended: false,
             budget: None,
             attachments: Vec::new(),
+            conversation: None,
         }
     }
 }
@@ -293,11 +297,70 @@ pub enum GoalStatus {
     Refused,
     /// Not reached; the output says why and what would help.
     Failed,
+    /// A call waits for the user's yes; `approvals` lists it.
+    Waiting,
+    /// The output is a question, with `choices` or `missing`. The user's next sentence answers it.
+    Unsure,
+}
+
+/// A call that the user may have meant.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct Choice {
+    /// The tool.
+    pub tool: String,
+    /// The parameters found so far.
+    pub parameters: Value,
+    /// The call in words. The user picks it by sending its number, counted from 1, or this text.
+    pub label: String,
+}
+
+/// What an answer rests on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum Source {
+    /// The result of a tool.
+    Tool {
+        /// The tool's name.
+        name: String,
+    },
+    /// A note in the twin's memory.
+    Note {
+        /// The note's id.
+        id: String,
+        /// When it was made, RFC 3339.
+        ts: String,
+    },
+    /// A language model's own words, which nothing has checked.
+    Model {
+        /// The model's name.
+        name: String,
+    },
+    /// What the twin knows about itself, such as its name and its tools.
+    Twin,
+}
+
+/// The members of a built-in tool's result by which it speaks to the user. Other members may stand beside them.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ToolReply {
+    /// The answer, or the question.
+    pub text: String,
+    /// `completed` if absent. With `unsure` nothing was done; with `failed` there was nothing to find or to do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<GoalStatus>,
+    /// At most three calls to pick from. With `completed` they are an offer that the user may ignore.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub choices: Vec<Choice>,
+    /// What the text rests on, if not on the tool itself.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<Source>,
 }
 
 /// The outcome of `POST /interact/{twin_id}`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Interaction {
+    /// Names this run of the goal.
+    #[serde(default)]
+    pub goal_id: String,
     /// The twin.
     pub twin_id: String,
     /// The goal.
@@ -306,6 +369,15 @@ pub struct Interaction {
     pub status: GoalStatus,
     /// The answer, refusal or explanation.
     pub output: String,
+    /// What the answer rests on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<Source>,
+    /// At most three calls that the user may pick from with the next sentence.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub choices: Vec<Choice>,
+    /// The parameters that the twin asks for; the next sentence gives the first of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
     /// Every step.
     pub steps: Vec<Step>,
     /// `planner`, or the model's name.

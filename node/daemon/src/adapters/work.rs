@@ -213,7 +213,7 @@ fn outcome(done: Interaction) -> Outcome {
                 reason: format!("the worker's ethics gate refused it: {why}"),
             }
         }
-        GoalStatus::Failed => Outcome::Failed {
+        GoalStatus::Failed | GoalStatus::Waiting | GoalStatus::Unsure => Outcome::Failed {
             reason: done.output,
         },
     }

@@ -104,7 +104,7 @@ impl Mind {
             ),
             GoalStatus::Completed if is_quiet(&done) => (RunStatus::Quiet, done.output),
             GoalStatus::Completed => (RunStatus::Completed, done.output),
-            GoalStatus::Failed | GoalStatus::Refused => (RunStatus::Failed, done.output),
+            _ => (RunStatus::Failed, done.output),
         }
     }
 

@@ -115,6 +115,7 @@ impl Trace {
             attended,
             budget,
             attachments,
+            conversation: _,
         } = request;
         let unkept = is_not_to_be_kept(&goal);
         let shown = if unkept { NOT_KEPT } else { &goal };
@@ -544,6 +545,10 @@ impl Trace {
             self.mind.store().write(batch).await?;
         }
         let interaction = Interaction {
+            goal_id: uuid::Uuid::now_v7().to_string(),
+            sources: Vec::new(),
+            choices: Vec::new(),
+            missing: Vec::new(),
             twin_id,
             goal: self.goal,
             status,

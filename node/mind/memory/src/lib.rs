@@ -1,0 +1,1 @@
+//! What a twin was told, and the search in it.

@@ -1,0 +1,1 @@
+//! Rules and approvals for tool calls.

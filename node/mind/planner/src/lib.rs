@@ -1,0 +1,1 @@
+//! Understands a request: sure of a plan, unsure, or no tool.

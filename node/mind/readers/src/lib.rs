@@ -1,0 +1,1 @@
+//! Finds the numbers, times and places in a sentence.
