@@ -24,13 +24,16 @@ without pagi-store libp2p wasmtime axum
 for engine in pagi-model pagi-inference; do
     without "$engine" libp2p wasmtime axum redb pagi-store
 done
-without pagi-twin libp2p wasmtime axum
+for part in pagi-identity pagi-permission; do
+    without "$part" libp2p wasmtime axum pagi-twin pagi-mail pagi-model
+done
+without pagi-twin libp2p wasmtime axum pagi-mail
 without pagi-hive libp2p wasmtime axum
 for room in pagi-a2a pagi-pinning pagi-work pagi-lending pagi-schedule pagi-update pagi-mcp-server pagi-trust pagi-replication; do
     without "$room" libp2p wasmtime axum pagi-twin pagi-hive pagi-swarm pagi-plugin-host
 done
 without pagi-membership wasmtime axum pagi-twin pagi-hive pagi-plugin-host
-without pagi-mail wasmtime axum pagi-hive pagi-plugin-host
+without pagi-mail wasmtime axum pagi-twin pagi-hive pagi-plugin-host
 without pagi-control libp2p wasmtime redb
 without pagi-cli libp2p wasmtime
 without pagi-gateway libp2p axum pagi-twin

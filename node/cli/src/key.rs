@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use pagi_api::{now_text, trust::RotatedKey};
-use pagi_store::{Store, TwinRecord};
-use pagi_twin::{
-    identity::{Backup, BackupTwin, KeyStore},
-    messaging::{restore_rotations, rotations_of},
+use pagi_identity::{
+    Backup, BackupTwin, KeyStore,
+    rotation::{restore_rotations, rotations_of},
 };
+use pagi_store::{Store, TwinRecord};
 use serde_json::json;
 
 use super::{CliError, Context, context::read_input, select::TwinArg};

@@ -8,7 +8,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use pagi_twin::identity::{KeyError, KeyStore, vault::Passphrase};
+use pagi_identity::{KeyError, KeyStore, vault::Passphrase};
 use zeroize::Zeroizing;
 
 use crate::CliError;

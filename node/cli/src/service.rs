@@ -9,7 +9,7 @@ use std::{
 };
 
 use pagi_api::swarm::NodeInfo;
-use pagi_twin::identity::KeyStore;
+use pagi_identity::KeyStore;
 use serde_json::json;
 
 use self::definition::{Definition, LABEL};

@@ -276,7 +276,7 @@ pub enum PluginGrant {
 #[serde(default, deny_unknown_fields)]
 pub struct ToolsSection {
     /// What happens to calls that change something.
-    pub mode: pagi_twin::Mode,
+    pub mode: pagi_permission::Mode,
 }
 
 /// `[actuator]`.

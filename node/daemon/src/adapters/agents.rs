@@ -15,6 +15,7 @@ use pagi_api::{
     twins::Twin,
 };
 use pagi_macros::dyn_async;
+use pagi_mail::{Mail, serves_research};
 use pagi_plugin_host::ToolSource;
 use pagi_twin::{Engine, Mind};
 
@@ -22,12 +23,14 @@ use super::{PagiNode, api::status::said};
 
 struct Twins {
     mind: Mind,
+    mail: Mail,
     node: Weak<PagiNode>,
 }
 
 pub(super) fn open(node: &Arc<PagiNode>) -> Result<Arc<Server>, ApiError> {
     let twins = Twins {
         mind: node.mind.clone(),
+        mail: node.mail.clone(),
         node: Arc::downgrade(node),
     };
     let egress = node.gateway.host().config().egress.clone();
@@ -78,7 +81,7 @@ impl Host for Twins {
         if agent.place == Place::Swarm {
             tools.retain(|tool| {
                 tool.source == ToolSource::Native
-                    && Mind::serves_research(&tool.name, tool.annotations.read_only)
+                    && serves_research(&tool.name, tool.annotations.read_only)
             });
         }
         let tools = tools.into_iter().map(|tool| Skill {
@@ -118,7 +121,7 @@ impl Host for Twins {
 
     async fn await_approvals(&self, ids: &[u64]) -> Result<(GoalStatus, String), ApiError> {
         for id in ids {
-            self.mind.await_approval(*id).await?;
+            self.mind.permissions().await_approval(*id).await?;
         }
         Ok(
             match self.mind.answered(ids, 64 * 1024).unwrap_or_default() {
@@ -147,7 +150,7 @@ impl Host for Twins {
         life: Duration,
     ) -> Result<SentMessage, ApiError> {
         Ok(self
-            .mind
+            .mail
             .ask_research(from_twin, to_did, question, life)
             .await?)
     }
@@ -158,6 +161,6 @@ impl Host for Twins {
         sent: &SentMessage,
         wait: Duration,
     ) -> Result<Option<(GoalStatus, String)>, ApiError> {
-        Ok(self.mind.await_research(from_twin, sent, wait).await?)
+        Ok(self.mail.await_research(from_twin, sent, wait).await?)
     }
 }

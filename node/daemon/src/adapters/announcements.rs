@@ -9,6 +9,7 @@ use futures::{StreamExt, stream};
 use pagi_api::ApiError;
 use pagi_credentials::{Claims, Verified};
 use pagi_hive::Hive;
+use pagi_mail::Mail;
 use pagi_messages::{
     Announcement, Did, Notice, OrderRefused, Rank, Request, RotationStatement, SigningIdentity,
     from_dag_cbor,
@@ -50,6 +51,7 @@ pub struct Board {
     swarm: Swarm,
     hive: Hive,
     mind: Mind,
+    mail: Mail,
     /// The credentials.
     pub credentials: Credentials,
     /// The releases.
@@ -64,7 +66,7 @@ impl Board {
     pub fn new(
         swarm: Swarm,
         hive: Hive,
-        mind: Mind,
+        (mind, mail): (Mind, Mail),
         credentials: Credentials,
         updater: Updater,
         swarm_name: String,
@@ -75,6 +77,7 @@ impl Board {
             swarm,
             hive,
             mind,
+            mail,
             credentials,
             updater: Arc::new(updater),
             swarm_name,
@@ -122,7 +125,12 @@ impl Board {
                     Err(error) => return Heard::Bad(error.to_string()),
                 };
                 let rank = self.rank(order.author());
-                match self.mind.obey(order, &self.swarm_name, rank).await {
+                match self
+                    .mind
+                    .stop_orders()
+                    .obey(order, &self.swarm_name, rank)
+                    .await
+                {
                     Ok(()) => {
                         tracing::warn!(stopped = ?self.mind.stopped(None), "an order was taken");
                         Heard::New
@@ -238,15 +246,15 @@ impl Board {
         // Anybody can create and rotate keys, so only rotations of DIDs this node deals with, and of twins that
         // are online, are stored. A twin's node announces the new key before the rotation arrives.
         let (old, new) = (&rotation.old, &rotation.new);
-        let contact = self.mind.deals_with(old);
+        let contact = self.mail.deals_with(old);
         let twins = self.hive.known_twins();
         let mut here = twins.iter().map(|twin| &twin.presence.did);
         let concerns =
             contact || self.credentials.concerns(old) || here.any(|did| did == old || did == new);
-        if !concerns || !self.mind.notes_rotations(contact) {
+        if !concerns || !self.mail.notes_rotations(contact) {
             return Heard::Passing;
         }
-        match self.mind.note_rotation(statement).await {
+        match self.mail.note_rotation(statement).await {
             Ok(true) => {
                 self.credentials.key_changed();
                 Heard::New
@@ -291,7 +299,7 @@ impl Board {
 
     /// The notices served to peers that ask.
     fn held(&self) -> Vec<Notice> {
-        let orders = self.mind.orders();
+        let orders = self.mind.stop_orders().orders();
         let mut held: Vec<Notice> = orders
             .all()
             .iter()
@@ -306,7 +314,7 @@ impl Board {
                 .into_iter()
                 .map(|release| Notice::Release { release }),
         );
-        let rotations = self.mind.rotations().unwrap_or_default();
+        let rotations = self.mail.rotations().unwrap_or_default();
         let rotations = rotations.into_iter().take(MAX_OF_A_KIND);
         held.extend(rotations.map(|statement| Notice::Rotation { statement }));
         let (credentials, lists) = self.credentials.public(MAX_OF_A_KIND);

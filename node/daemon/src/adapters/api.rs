@@ -16,14 +16,14 @@ use pagi_api::{
 };
 use pagi_hive::{Hive, review};
 use pagi_macros::dyn_async;
-use pagi_mail::MailboxServer;
+use pagi_mail::{Carrier, Mail, MailboxServer};
 use pagi_membership::{Gate, targets};
 use pagi_messages::{ArtifactStatus, Event, EventType, SigningIdentity, event::in_utc};
 use pagi_playbook::Genesis;
 use pagi_replication::Log;
 use pagi_store::Store;
 use pagi_swarm::Swarm;
-use pagi_twin::{InferError, Mind, event_now, messaging::Carrier};
+use pagi_twin::{InferError, Mind, event_now};
 use serde_json::{Value, json};
 
 use super::{
@@ -47,6 +47,7 @@ pub struct PagiNode {
     pub(super) log: Log,
     pub(super) hive: Hive,
     pub(super) mind: Mind,
+    pub(super) mail: Mail,
     pub(super) models: super::models::ModelRoom,
     pub(super) copies: Arc<pagi_membership::Copies>,
     pub(super) git: Option<pagi_hive::git::Bridge>,
@@ -235,14 +236,14 @@ impl Node for PagiNode {
         twin_id: &str,
         request: SendMessage,
     ) -> Result<SentMessage, ApiError> {
-        self.mind
+        self.mail
             .send_message(twin_id, request)
             .await
             .map_err(ApiError::from)
     }
 
     async fn receive_message(&self, packed: &str) -> Result<MessageReceipt, ApiError> {
-        let taken = self.mind.take_message(packed, &Carrier::Http).await;
+        let taken = self.mail.take_message(packed, &Carrier::Http).await;
         taken.outcome.map_err(ApiError::from)
     }
 
@@ -252,17 +253,17 @@ impl Node for PagiNode {
         unread: bool,
         limit: usize,
     ) -> Result<Vec<ReceivedMessage>, ApiError> {
-        self.mind
+        self.mail
             .inbox(twin_id, unread, limit)
             .map_err(ApiError::from)
     }
 
     async fn sent_messages(&self, twin_id: &str, limit: usize) -> Result<Vec<SentState>, ApiError> {
-        self.mind.sent(twin_id, limit).map_err(ApiError::from)
+        self.mail.sent(twin_id, limit).map_err(ApiError::from)
     }
 
     async fn mark_read(&self, twin_id: &str, request: MarkRead) -> Result<MarkedRead, ApiError> {
-        let read = self.mind.mark_read(twin_id, request.seqs).await?;
+        let read = self.mail.mark_read(twin_id, request.seqs).await?;
         Ok(MarkedRead { read })
     }
 

@@ -150,7 +150,7 @@ pub(super) struct ForServers(pub pagi_twin::Mind, pub ContentNode);
 #[dyn_async]
 impl pagi_gateway::ServerNeeds for ForServers {
     async fn ask(&self, server: &str, question: Question) -> Option<Value> {
-        self.0.ask_question(server, question).await
+        self.0.permissions().ask_question(server, question).await
     }
 
     async fn store_file(&self, bytes: Vec<u8>) -> Result<String, pagi_plugin_host::ToolError> {

@@ -6,11 +6,10 @@ use futures::StreamExt;
 use pagi_api::now_ms;
 use pagi_hive::{Hive, Judgement, inbox, ports::Topic};
 use pagi_lending::Lender;
-use pagi_mail::{MailboxClient, MailboxServer};
+use pagi_mail::{Mail, MailboxClient, MailboxServer};
 use pagi_membership::{Copies, Gate};
 use pagi_messages::{Did, Request};
 use pagi_swarm::{GossipMessage, Inbound, InboundRequest, PeerEvent};
-use pagi_twin::Mind;
 use pagi_work::Work;
 use tokio::{
     sync::{Notify, mpsc},
@@ -31,7 +30,7 @@ const JUDGED_AT_ONCE: usize = 64;
 /// The components that receive messages from other nodes.
 pub struct Rooms {
     pub hive: Hive,
-    pub mind: Mind,
+    pub mail: Mail,
     pub board: Arc<Board>,
     pub keeper: Arc<MailboxServer>,
     pub collector: Arc<MailboxClient>,
@@ -206,7 +205,7 @@ impl Rooms {
         let answer = match kind {
             Request::Admission | Request::Vote => return,
             Request::Block => return blocks::answer(&self.network.swarm, request).await,
-            Request::Message => return pagi_mail::answer(&self.mind, &self.keeper, request).await,
+            Request::Message => return pagi_mail::answer(&self.mail, &self.keeper, request).await,
             Request::Task => return work::answer(&self.work, request).await,
             Request::Instance => match self.copies.reply(&request.peer_id, &request.data) {
                 Some(answer) => answer,

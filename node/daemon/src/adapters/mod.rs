@@ -15,6 +15,7 @@ mod evaluate;
 mod gateway;
 mod inbound;
 mod last_seen;
+mod mail;
 mod models;
 mod network;
 mod node_tools;

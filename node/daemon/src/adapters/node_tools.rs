@@ -65,7 +65,7 @@ const ARTIFACT_DOMAIN: &[u8] = b"pagi-signed/json-artifact/1\0";
 /// [`ToolError`] if a tool cannot be registered, which is a bug.
 pub fn register(
     gateway: &Gateway,
-    mind: &Mind,
+    (mind, mail): (&Mind, &pagi_mail::Mail),
     hive: &Hive,
     market: &Market,
     board: &Arc<Board>,
@@ -84,7 +84,7 @@ pub fn register(
     ];
     for tool in tools
         .into_iter()
-        .chain(trust::tools(mind, board))
+        .chain(trust::tools(mind, mail, board))
         .chain(super::updates::tools(&board.updater))
         .chain(swarm_tools::tools(market, files))
     {

@@ -1,18 +1,19 @@
-//! Adapters between the mind and the trust component.
+//! Adapters between mail, the keys and the trust component.
 
 use std::sync::Weak;
 
 use pagi_api::ApiError;
+use pagi_identity::KeyStore;
+use pagi_mail::Mail;
 use pagi_messages::{Did, SigningIdentity};
 use pagi_store::Store;
-use pagi_twin::Mind;
 
 use super::announcements::Board;
 
-/// The reputation of others, for the mind.
+/// The reputation of others, for mail.
 pub struct Reputation(pub Weak<Board>);
 
-impl pagi_twin::ports::Reputation for Reputation {
+impl pagi_mail::ports::Reputation for Reputation {
     fn of(&self, did: &Did) -> f64 {
         self.0
             .upgrade()
@@ -22,13 +23,14 @@ impl pagi_twin::ports::Reputation for Reputation {
 
 /// The twins' keys, for issuing credentials.
 pub struct TwinKeys {
-    pub mind: Mind,
+    pub keys: KeyStore,
+    pub mail: Mail,
     pub store: Store,
 }
 
 impl pagi_trust::Keys for TwinKeys {
     fn signing(&self, did: &str) -> Result<Option<SigningIdentity>, ApiError> {
-        let keys = self.mind.keys();
+        let keys = &self.keys;
         for twin in self.store.list_twins()? {
             let current = keys
                 .twin(&twin.twin_id, &twin.did)
@@ -47,6 +49,6 @@ impl pagi_trust::Keys for TwinKeys {
     }
 
     fn current(&self, did: &Did) -> Result<Did, ApiError> {
-        Ok(self.mind.current_did(did)?)
+        Ok(self.mail.current_did(did)?)
     }
 }

@@ -9,6 +9,7 @@ use std::{
 use pagi_api::{ApiError, schedules::*};
 use pagi_gateway::api_error;
 use pagi_macros::dyn_async;
+use pagi_mail::Mail;
 use pagi_messages::Did;
 use pagi_plugin_host::Web;
 use pagi_schedule::{Host, Scheduler};
@@ -25,6 +26,7 @@ const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Rooms {
     mind: Mind,
+    mail: Mail,
     web: Web,
     node: Did,
     data_dir: PathBuf,
@@ -33,12 +35,14 @@ struct Rooms {
 pub(super) fn open(
     store: &Store,
     mind: &Mind,
+    mail: &Mail,
     gateway: &Gateway,
     node: &Did,
     data_dir: &Path,
 ) -> Result<Arc<Scheduler>, ApiError> {
     let rooms = Rooms {
         mind: mind.clone(),
+        mail: mail.clone(),
         web: gateway.host().web().clone(),
         node: node.clone(),
         data_dir: data_dir.to_owned(),
@@ -103,7 +107,7 @@ impl Host for Rooms {
     }
 
     fn may_act(&self) -> bool {
-        self.mind.schedules_may_act()
+        self.mind.permissions().schedules_may_act()
     }
 
     fn messages(&self, spec: &NewSchedule, run: &Run) -> Result<Batch, ApiError> {
@@ -114,12 +118,12 @@ impl Host for Rooms {
             run.id
         );
         Ok(self
-            .mind
+            .mail
             .result_messages(&spec.twin_id, spec.to_did.as_deref(), &text)?)
     }
 
     fn notify(&self, run: &Run) {
-        self.mind.wake_outbox();
+        self.mail.wake_outbox();
         tracing::info!(
             "schedule {} has a result: `pagi schedule runs` shows it",
             run.schedule_id

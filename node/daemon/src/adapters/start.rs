@@ -57,7 +57,7 @@ impl Running {
             pinning: node.pinning.clone(),
             copies: node.copies.clone(),
             hive: node.hive.clone(),
-            mind: node.mind.clone(),
+            mail: node.mail.clone(),
             board: node.board.clone(),
             keeper: node.keeper.clone(),
             collector: waiting.collector.clone(),
@@ -117,27 +117,36 @@ async fn open(data_dir: &Path, config: &Config) -> Result<(Arc<PagiNode>, Waitin
     let (gate, gatekeeper) = base.gate(&swarm, port.clone())?;
     let gateway = base.tools().await?;
     sandbox.see(gateway.clone());
-    let (keeper, courier) = base.mail(&swarm, port.clone())?;
-    let mind = base.mind(keys, gateway.clone(), port, courier.clone())?;
-    let settled = mind.fail_interrupted_calls().await;
+    let (keeper, courier) = base.courier(&swarm, port.clone())?;
+    let mind = base.mind(keys, gateway.clone(), port)?;
+    let mail = base.mail(&mind, courier.clone());
+    let settled = mind.permissions().fail_interrupted_calls().await;
     settled.map_err(|error| cannot("the approvals", &error, RESTORE))?;
     let models = ModelRoom::open(me, &mind, &swarm, data_dir, config)?;
     let (work, driver) = base.work(&swarm, &mind, work_topic)?;
     let market = work::Market::new(work.clone(), hive.clone(), mind.clone());
-    let board = base.board(&swarm, &hive, &mind).await?;
+    let board = base.board(&swarm, &hive, &mind, &mail).await?;
     let (git, mirror) = base.git(&hive)?.unzip();
     let files = content::ContentNode::new(swarm.clone(), hive.clone(), store.clone());
     let forge = git.as_ref();
-    node_tools::register(&gateway, &mind, &hive, &market, &board, &files, forge)
-        .map_err(|error| cannot("the native tools", &error, "report this as a bug"))?;
-    let scheduler = schedules::open(&store, &mind, &gateway, me, data_dir)
+    node_tools::register(
+        &gateway,
+        (&mind, &mail),
+        &hive,
+        &market,
+        &board,
+        &files,
+        forge,
+    )
+    .map_err(|error| cannot("the native tools", &error, "report this as a bug"))?;
+    let scheduler = schedules::open(&store, &mind, &mail, &gateway, me, data_dir)
         .map_err(|error| cannot("the schedules", &error, RESTORE))?;
     let pinning = base.pinning(&swarm, &hive, &files, &gateway)?;
     let waiting = Waiting {
         delivered,
         log: sleeping,
         network,
-        collector: base.collector(&swarm, &mind, courier)?,
+        collector: base.collector(&swarm, &mail, courier)?,
         work,
         driver,
         mirror: mirror.map(FutureExt::boxed),
@@ -161,6 +170,7 @@ async fn open(data_dir: &Path, config: &Config) -> Result<(Arc<PagiNode>, Waitin
         log,
         hive,
         mind,
+        mail,
         models,
         copies: Arc::default(),
         git,
@@ -184,12 +194,12 @@ async fn open(data_dir: &Path, config: &Config) -> Result<(Arc<PagiNode>, Waitin
 impl PagiNode {
     /// Starts the background tasks that send and hold mail.
     fn mail_tasks(&self) -> Result<[JoinHandle<()>; 3], CliError> {
-        let resumed = self.mind.resume_research();
+        let resumed = self.mail.resume_research();
         resumed.map_err(|error| cannot("the inboxes", &error, "report this as a bug"))?;
         let (swarm, identity) = (self.swarm.clone(), self.identity.clone());
-        let (outbox, sweeper) = (self.mind.clone(), self.keeper.clone());
+        let (outbox, sweeper) = (self.mail.clone(), self.keeper.clone());
         Ok([
-            pagi_api::spawn(address_record::announce(swarm, identity, self.mind.clone())),
+            pagi_api::spawn(address_record::announce(swarm, identity, self.mail.clone())),
             pagi_api::spawn(async move { sweeper.sweep().await }),
             pagi_api::spawn(async move { outbox.run_outbox().await }),
         ])

@@ -4,10 +4,11 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use pagi_api::messages::SendMessage;
 use pagi_credentials::{Claims, foreign::is_foreign};
+use pagi_mail::{MOST_MESSAGES, Mail, MailError};
 use pagi_messages::Did;
 use pagi_plugin_host::ToolError;
 use pagi_trust::Doubt;
-use pagi_twin::{Mind, TwinError, messaging::MOST_MESSAGES};
+use pagi_twin::Mind;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -20,16 +21,16 @@ use super::{
 const DEFAULT_DAYS: u64 = 90;
 
 /// The tools.
-pub(super) fn tools(mind: &Mind, board: &Arc<Board>) -> [Native; 4] {
+pub(super) fn tools(mind: &Mind, mail: &Mail, board: &Arc<Board>) -> [Native; 4] {
     [
-        send_message(mind.clone()),
-        get_inbox(mind.clone()),
+        send_message(mind.clone(), mail.clone()),
+        get_inbox(mail.clone()),
         issue(mind.clone(), board.clone()),
-        verify_credential(mind.clone(), board.clone()),
+        verify_credential(mail.clone(), board.clone()),
     ]
 }
 
-fn send_message(mind: Mind) -> Native {
+fn send_message(mind: Mind, mail: Mail) -> Native {
     #[derive(Deserialize)]
     struct In {
         from_twin_id: Option<String>,
@@ -59,7 +60,7 @@ fn send_message(mind: Mind) -> Native {
             "body": {"type": ["object", "string"], "description": "what to say"}}}),
         SHARES,
         move |caller, parameters| {
-            let mind = mind.clone();
+            let (mind, mail) = (mind.clone(), mail.clone());
             async move {
                 let input: In = read(parameters)?;
                 let twin_id = twin_or_default(&mind, &caller, input.from_twin_id)?;
@@ -74,11 +75,11 @@ fn send_message(mind: Mind) -> Native {
                     packing: None,
                 };
                 let sent =
-                    mind.send_message(&twin_id, request)
+                    mail.send_message(&twin_id, request)
                         .await
                         .map_err(|error| match error {
-                            TwinError::Refused(reason) => ToolError::Denied { reason },
-                            TwinError::Stopped(stop) => ToolError::Denied {
+                            MailError::Refused(reason) => ToolError::Denied { reason },
+                            MailError::Stopped(stop) => ToolError::Denied {
                                 reason: stop.to_string(),
                             },
                             other => failed(other),
@@ -98,7 +99,7 @@ fn send_message(mind: Mind) -> Native {
     )
 }
 
-fn get_inbox(mind: Mind) -> Native {
+fn get_inbox(mail: Mail) -> Native {
     #[derive(Deserialize)]
     struct In {
         did: String,
@@ -119,10 +120,10 @@ fn get_inbox(mind: Mind) -> Native {
             "limit": {"type": "integer", "minimum": 1, "maximum": MOST_MESSAGES}}}),
         READS,
         move |caller, parameters| {
-            let mind = mind.clone();
+            let mail = mail.clone();
             async move {
                 let input: In = read(parameters)?;
-                let twin = mind.twin_with(&input.did).map_err(failed)?;
+                let twin = mail.twin_with(&input.did).map_err(failed)?;
                 // A twin must not even learn which other inboxes exist on this node.
                 if let Some(own) = &caller.twin_id
                     && twin.as_ref().is_none_or(|twin| twin.twin_id != *own)
@@ -132,7 +133,7 @@ fn get_inbox(mind: Mind) -> Native {
                     });
                 }
                 let twin = twin.ok_or_else(|| ToolError::failed("no twin here has that DID"))?;
-                let messages = mind
+                let messages = mail
                     .inbox(&twin.twin_id, input.unread, input.limit)
                     .map_err(failed)?;
                 Ok(json!({"did": twin.did, "messages": messages}))
@@ -191,7 +192,7 @@ fn issue(mind: Mind, board: Arc<Board>) -> Native {
     )
 }
 
-fn verify_credential(mind: Mind, board: Arc<Board>) -> Native {
+fn verify_credential(mail: Mail, board: Arc<Board>) -> Native {
     #[derive(Deserialize)]
     struct In {
         credential: Value,
@@ -206,12 +207,12 @@ fn verify_credential(mind: Mind, board: Arc<Board>) -> Native {
             "contexts": {"type": "object", "description": "JSON-LD context documents by URL"}}}),
         READS,
         move |caller, parameters| {
-            let (mind, board) = (mind.clone(), board.clone());
+            let (mail, board) = (mail.clone(), board.clone());
             async move {
                 let input: In = read(parameters)?;
                 if is_foreign(&input.credential) {
                     // A twin may act for a stranger, so a did:web is fetched only for the user.
-                    let fetch = |did| async move { mind.fetch_party(&did).await };
+                    let fetch = |did| async move { mail.fetch_party(&did).await };
                     let fetch = caller.twin_id.is_none().then_some(fetch);
                     let foreign = &board.credentials.foreign;
                     let verdict = foreign.verdict(input.credential, input.contexts, fetch);

@@ -5,6 +5,7 @@ use pagi_api::{
     twins::{ActOutcome, ActRequest},
 };
 use pagi_messages::EventType;
+use pagi_permission::private::shown;
 use pagi_store::{AuditRecord, Batch};
 use serde_json::{Value, json};
 
@@ -12,7 +13,6 @@ use crate::{
     actuator::{self, ActError},
     error::TwinError,
     mind::{Mind, event_now},
-    private::shown,
 };
 
 impl Mind {

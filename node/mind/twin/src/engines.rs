@@ -128,6 +128,6 @@ impl Mind {
     ) -> Result<(), TwinError> {
         let payload = json!({"model": model, "lent_to": borrower, "tokens": tokens});
         let event = event_now(EventType::InferenceCompleted, "lending", payload);
-        self.record_usage(event, model, tokens).await
+        self.usage().record(event, model, tokens).await
     }
 }

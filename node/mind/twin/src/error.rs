@@ -1,10 +1,11 @@
 //! Errors of a mind.
 
 use pagi_api::{ApiError, Thing};
+use pagi_identity::KeyError;
 use pagi_messages::{DidError, OrderRefused, content::ContentError};
 use pagi_store::StoreError;
 
-use crate::{actuator::ActError, halt::Stopped, identity::KeyError, messaging::ReceiveError};
+use crate::{actuator::ActError, halt::Stopped};
 
 /// A failure of the twin stack.
 #[derive(Debug, thiserror::Error)]
@@ -30,18 +31,9 @@ pub enum TwinError {
     /// The ethics configuration cannot be used.
     #[error("the ethics rules cannot be used: {0}")]
     Ethics(#[from] pagi_policy::PolicyError),
-    /// A message cannot be written.
-    #[error("the message cannot be written: {0}")]
-    Message(#[from] pagi_didcomm::DidcommError),
-    /// The ethics gate refused a message; the text says why.
-    #[error("the message is refused: {0}")]
-    Refused(String),
     /// The ethics gate refused a tool call, a question or an answer; the text says why.
     #[error("{0}")]
     Unethical(String),
-    /// The recipient rejected a message, and a retry would not help.
-    #[error("the message is not taken: {0}")]
-    NotTaken(String),
     /// An order to stop is in force.
     #[error(transparent)]
     Stopped(#[from] Stopped),
@@ -51,14 +43,9 @@ pub enum TwinError {
     /// An act failed or is not allowed.
     #[error(transparent)]
     Act(#[from] ActError),
-    /// There is no approval with this id.
-    #[error("there is no approval {0}")]
-    NoApproval(u64),
-    /// The approval is no longer pending.
-    #[error(
-        "approval {0} was answered already, or came to its end; `pagi approvals --all` shows how"
-    )]
-    Answered(u64),
+    /// An approval cannot be read or decided.
+    #[error(transparent)]
+    Permission(#[from] pagi_permission::PermissionError),
     /// A model that runs here failed.
     #[error(transparent)]
     Model(#[from] pagi_model::ModelFault),
@@ -71,20 +58,14 @@ impl From<TwinError> for ApiError {
                 what: Thing::Twin,
                 id,
             },
-            TwinError::NoApproval(id) => Self::NotFound {
-                what: Thing::Approval,
-                id: id.to_string(),
-            },
-            TwinError::Answered(_) => Self::Conflict(error.to_string()),
+            TwinError::Permission(error) => error.into(),
             TwinError::Invalid(detail) => Self::invalid(detail),
             TwinError::Store(error) => error.into(),
-            TwinError::Message(error) => Self::invalid(error.to_string()),
-            TwinError::Refused(_) | TwinError::Unethical(_) => Self::Forbidden(error.to_string()),
+            TwinError::Unethical(_) => Self::Forbidden(error.to_string()),
             TwinError::Stopped(stop) => stop.into(),
             TwinError::Order(OrderRefused::NoAuthority(_)) => Self::Forbidden(error.to_string()),
             TwinError::Order(_) => Self::Conflict(error.to_string()),
             TwinError::Model(_) => Self::Unavailable(error.to_string()),
-            TwinError::NotTaken(_) => Self::Upstream(error.to_string()),
             TwinError::Act(error) => match error {
                 ActError::NotAllowed(_) => Self::Forbidden(error.to_string()),
                 ActError::NoDesktop(_) => Self::Unavailable(error.to_string()),
@@ -103,30 +84,6 @@ impl From<Stopped> for ApiError {
         Self::Stopped {
             twin: stop.twin.is_some(),
             detail: stop.to_string(),
-        }
-    }
-}
-
-/// The error that an outside sender gets for a rejected message.
-impl From<ReceiveError> for ApiError {
-    fn from(error: ReceiveError) -> Self {
-        let text = error.to_string();
-        match error {
-            ReceiveError::TooLarge => Self::TooLarge(text),
-            ReceiveError::Malformed(_) => Self::Malformed(text),
-            ReceiveError::UnknownRecipient(id) => Self::NotFound {
-                what: Thing::Recipient,
-                id,
-            },
-            ReceiveError::Replayed => Self::Conflict(text),
-            ReceiveError::Refused(_) => Self::Forbidden(text),
-            ReceiveError::TooMany | ReceiveError::Full => Self::TooMany(text),
-            ReceiveError::Early | ReceiveError::Unresolved => Self::Unavailable(text),
-            ReceiveError::Node(error) => {
-                // The cause is for the log: the route is open to anyone who can reach the port.
-                tracing::error!(%error, "a message could not be taken in");
-                Self::Unavailable(text)
-            }
         }
     }
 }

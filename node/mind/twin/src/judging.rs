@@ -1,6 +1,8 @@
 //! The ethics gate for requests to tools and models outside a goal: the user's direct calls, actions and
 //! standalone inference.
 
+use std::sync::Arc;
+
 use pagi_api::now_text;
 use pagi_messages::EventType;
 use pagi_policy::{EthicsGate, Refusal, Subject, Verdict};
@@ -55,6 +57,14 @@ fn take_playbook(tool: &str, parameters: &Value) -> Option<(Value, Vec<Value>)> 
 }
 
 impl Mind {
+    /// The ethics gate of the node's rules and those of the playbook in force.
+    ///
+    /// # Errors
+    /// [`TwinError::Ethics`] if the rules cannot be compiled.
+    pub fn ethics(&self) -> Result<Arc<EthicsGate>, TwinError> {
+        self.gate(&self.inner.collective.playbook())
+    }
+
     /// Judges a tool call that is about to be made outside a goal, as `twin_id` or as the node's user.
     ///
     /// # Errors
@@ -65,7 +75,7 @@ impl Mind {
         tool: &str,
         parameters: &Value,
     ) -> Result<(), TwinError> {
-        let gate = self.gate(&self.inner.collective.playbook())?;
+        let gate = self.ethics()?;
         let verdict = self.judge_parameters(&gate, tool, parameters);
         self.settle(twin_id, verdict).await
     }
@@ -110,7 +120,7 @@ impl Mind {
         twin_id: Option<&str>,
         subject: Subject<'_>,
     ) -> Result<(), TwinError> {
-        let gate = self.gate(&self.inner.collective.playbook())?;
+        let gate = self.ethics()?;
         self.settle(twin_id, gate.judge(subject)).await
     }
 

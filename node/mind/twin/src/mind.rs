@@ -3,13 +3,15 @@
 use std::{
     collections::BTreeSet,
     path::PathBuf,
-    sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, atomic::AtomicUsize},
+    sync::{Arc, Mutex, PoisonError, RwLock, atomic::AtomicUsize},
 };
 
 use cid::Cid;
 use pagi_api::now_ms;
-use pagi_messages::{Event, EventType, Orders, event::from_unix_ms};
+use pagi_identity::KeyStore;
+use pagi_messages::{Event, EventType, event::from_unix_ms};
 use pagi_model::Models;
+use pagi_permission::{Mode, Permissions};
 use pagi_playbook::Playbook;
 use pagi_policy::{EthicsConfig, EthicsGate, HarmCategory};
 use pagi_store::{Store, TwinRecord};
@@ -17,20 +19,14 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use crate::{
-    Engine,
-    approvals::Mode,
+    Engine, StopOrders, UsageMeter,
     error::TwinError,
     feelings::Feelings,
     fits::Requests,
-    identity::KeyStore,
-    messaging::Throttle,
     notes::AllNotes,
     planner::{KnownCase, ToolInfo},
-    ports::{Adopted, Collective, Courier, Reputation, Tools},
+    ports::{Adopted, Collective, Tools},
 };
-
-/// Maximum number of research questions answered concurrently.
-const RESEARCHING_AT_ONCE: usize = 2;
 
 /// How a mind is set up.
 pub struct MindConfig {
@@ -59,7 +55,6 @@ pub(crate) struct Inner {
     pub(crate) keys: KeyStore,
     pub(crate) tools: Arc<dyn Tools>,
     pub(crate) collective: Arc<dyn Collective>,
-    pub(crate) courier: Arc<dyn Courier>,
     pub(crate) config: MindConfig,
     /// The engine goals go to now.
     pub(crate) engine: RwLock<Engine>,
@@ -69,28 +64,14 @@ pub(crate) struct Inner {
     pub(crate) patching: tokio::sync::Mutex<()>,
     /// How many goals of the user run now.
     pub(crate) running: AtomicUsize,
-    /// Rate limits for incoming messages, by sender.
-    pub(crate) throttle: Mutex<Throttle>,
-    /// The source of reputation scores for DIDs.
-    pub(crate) reputation: OnceLock<Arc<dyn Reputation>>,
-    /// Limits how many research questions are answered concurrently.
-    pub(crate) researching: tokio::sync::Semaphore,
     /// The stop and resume orders.
-    pub(crate) orders: Mutex<Orders>,
-    /// Notified when a message is due before the next queued one.
-    pub(crate) outbox: tokio::sync::Notify,
-    /// Held while an approval is created or decided.
-    pub(crate) approving: tokio::sync::Mutex<()>,
-    /// Notified when a pending approval is settled.
-    pub(crate) settled: tokio::sync::Notify,
+    pub(crate) stop_orders: StopOrders,
+    /// The rules and approvals for tool calls.
+    permissions: Permissions,
     /// The ids of twins whose goals the user stops.
     pub(crate) stops: tokio::sync::broadcast::Sender<String>,
-    /// Held while the day's usage is updated.
-    pub(crate) counting: tokio::sync::Mutex<()>,
-    /// When an MCP client last read messages or content.
-    pub(crate) client_read_at: Mutex<Option<std::time::Instant>>,
-    /// Answers to questions of MCP servers, by approval id.
-    pub(crate) answers: tokio::sync::broadcast::Sender<(u64, Option<Value>)>,
+    /// How much the models were used.
+    pub(crate) usage: UsageMeter,
     /// The twins' note indexes for search by meaning, built on demand.
     pub(crate) notes: AllNotes,
     /// Embeddings of the tools' example requests and descriptions.
@@ -109,48 +90,49 @@ impl Mind {
         keys: KeyStore,
         tools: Arc<dyn Tools>,
         collective: Arc<dyn Collective>,
-        courier: Arc<dyn Courier>,
         config: MindConfig,
     ) -> Result<Self, TwinError> {
         EthicsGate::new(config.ethics.clone())?;
         let (gate, patching) = (Mutex::new(None), tokio::sync::Mutex::new(()));
-        let orders = Mutex::new(Self::stored_orders(&store)?);
+        let stop_orders = StopOrders::open(store.clone())?;
+        let permissions = Permissions::new(store.clone(), config.permission);
+        let usage = UsageMeter::new(store.clone());
+        for twin in store.list_twins()? {
+            keys.finish_rotation(&twin.twin_id, &twin.did)?;
+        }
         let inner = Inner {
             store,
             keys,
             tools,
             collective,
-            courier,
             engine: RwLock::new(config.engine.clone()),
             config,
             gate,
             patching,
             running: AtomicUsize::new(0),
-            throttle: Mutex::default(),
-            reputation: OnceLock::new(),
-            researching: tokio::sync::Semaphore::new(RESEARCHING_AT_ONCE),
-            orders,
-            outbox: tokio::sync::Notify::new(),
+            stop_orders,
+            permissions,
             notes: AllNotes::default(),
-            client_read_at: Mutex::default(),
             stops: tokio::sync::broadcast::Sender::new(16),
-            counting: tokio::sync::Mutex::default(),
-            settled: tokio::sync::Notify::new(),
-            answers: tokio::sync::broadcast::Sender::new(16),
-            approving: tokio::sync::Mutex::default(),
+            usage,
             feelings: Feelings::default(),
             requests: Requests::default(),
         };
-        let mind = Self {
+        Ok(Self {
             inner: Arc::new(inner),
-        };
-        mind.finish_rotations()?;
-        Ok(mind)
+        })
     }
 
-    /// Sets the source of reputation scores. Until then no DID is trusted. Only the first call has an effect.
-    pub fn believes(&self, reputation: Arc<dyn Reputation>) {
-        let _ = self.inner.reputation.set(reputation);
+    /// The rules and approvals for tool calls.
+    #[must_use]
+    pub fn permissions(&self) -> &Permissions {
+        &self.inner.permissions
+    }
+
+    /// The lock to hold from reading a twin's record to writing it back.
+    #[must_use]
+    pub fn record_lock(&self) -> &tokio::sync::Mutex<()> {
+        &self.inner.patching
     }
 
     /// The models that run here.

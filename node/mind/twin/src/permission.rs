@@ -3,9 +3,10 @@
 use std::time::Instant;
 
 use pagi_api::{
-    approvals::{Approval, ApprovalState, Origin},
+    approvals::{AnswerApproval, Approval, ApprovalState, Origin},
     goal::{PlannedStep, Progress, SPAN_TARGET},
 };
+use pagi_permission::{Permission, Risk, Wanted, draft};
 use pagi_policy::Verdict;
 use serde_json::Value;
 
@@ -16,13 +17,10 @@ use crate::{
         self,
         answer::{CallFailure, Judged},
     },
-    ports::{Adopted, Risk, SCHEDULE_GOAL},
-    rules::{Permission, Wanted, permission},
+    ports::{Adopted, SCHEDULE_GOAL},
     trace::Trace,
 };
 
-/// How long an MCP client's conversation is assumed to last, since the node cannot see it end.
-const CLIENT_MEMORY: std::time::Duration = std::time::Duration::from_secs(3600);
 const SEND: &str = "didcomm_send_message";
 const INBOX: &str = "didcomm_get_inbox";
 
@@ -54,33 +52,12 @@ fn is_ordered_reply(trace: &Trace, call: &Approval) -> bool {
 }
 
 impl Mind {
-    /// A call as the user would be shown it, and what it does. An unknown tool counts as one that acts.
-    fn draft(&self, twin_id: &str, tool: &str, parameters: &Value) -> (Approval, Wanted) {
-        let mut call = Approval {
-            twin_id: twin_id.to_owned(),
-            tool: tool.to_owned(),
-            parameters: parameters.clone(),
-            ..Approval::default()
-        };
-        let mut risk = Risk::Acts;
-        if let Some(facts) = self.inner.tools.facts(tool, parameters) {
-            (call.tool, call.effect, risk) = (facts.tool, facts.effect, facts.risk);
-        }
-        (
-            call,
-            Wanted {
-                risk,
-                is_named: false,
-                is_ordered: false,
-                after_outside_text: false,
-            },
-        )
-    }
-
     fn draft_in_goal(&self, trace: &Trace, tool: &str, parameters: &Value) -> (Approval, Wanted) {
-        let (call, wanted) = self.draft(&trace.twin.twin_id, tool, parameters);
-        let after_outside_text =
-            (trace.origin == Origin::Mcp && self.client_has_read(tool)) || trace.read_outside_text;
+        let facts = self.inner.tools.facts(tool, parameters);
+        let (call, wanted) = draft(&trace.twin.twin_id, tool, parameters, facts);
+        let after_outside_text = (trace.origin == Origin::Mcp
+            && self.permissions().client_has_read(tool))
+            || trace.read_outside_text;
         (
             Approval {
                 goal: trace.goal.clone(),
@@ -95,62 +72,48 @@ impl Mind {
         )
     }
 
-    /// Records that an MCP client calls `tool`. Returns whether a client recently read text from strangers.
-    fn client_has_read(&self, tool: &str) -> bool {
-        let mut read_at = self
-            .inner
-            .client_read_at
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
-        let has_read = read_at.is_some_and(|at| at.elapsed() < CLIENT_MEMORY);
-        if [INBOX, "ipfs_cat"].contains(&tool) {
-            *read_at = Some(Instant::now());
-        }
-        has_read
-    }
-
-    /// Checks that nothing has come to forbid a call since the user was asked about it.
-    pub(crate) async fn recheck(&self, asked: &Approval) -> Result<(), TwinError> {
-        let (now, wanted) = self.draft(&asked.twin_id, &asked.tool, &asked.parameters);
-        if now.effect != asked.effect {
-            return Err(TwinError::Invalid("the tool, or what it would touch, has changed since you were asked; give the goal again".into()));
-        }
-        let decision = permission(
-            self.inner.config.permission,
-            self.tool_rule(asked)?.or(Some(true)),
-            wanted,
-        );
-        self.enforce(now, decision)
-            .await?
-            .map(drop)
-            .map_err(|failure| TwinError::Invalid(failure.message))
-    }
-
     /// Enforces a decision. A call that needs approval is stored for the user.
     async fn enforce(
         &self,
         call: Approval,
         permission: Permission,
     ) -> Result<Clearance, TwinError> {
-        let tool = &call.tool;
-        Ok(match permission {
-            Permission::Granted => Ok(None),
-            Permission::Never => Err(denied(format!(
-                "you said that `{tool}` is never to be called; `pagi approvals forget {tool}` takes that back"
-            ))),
-            Permission::ReadOnly => Err(denied(format!(
-                "`{tool}` may change things, and on this node nothing does (`tools.mode` is \"read-only\")"
-            ))),
-            // The user is not asked about a call that could not run.
-            Permission::Ask => match self
-                .inner
-                .tools
-                .check(&call.twin_id, tool, &call.parameters)
-            {
-                Ok(()) => Ok(Some(self.ask_user(call).await?)),
+        if let Some(reason) = permission.denial(&call.tool) {
+            return Ok(Err(denied(reason)));
+        }
+        if permission == Permission::Granted {
+            return Ok(Ok(None));
+        }
+        // The user is not asked about a call that could not run.
+        let tools = &self.inner.tools;
+        Ok(
+            match tools.check(&call.twin_id, &call.tool, &call.parameters) {
+                Ok(()) => Ok(Some(self.permissions().ask_user(call).await?)),
                 Err(failure) => Err(failure),
             },
-        })
+        )
+    }
+
+    /// Records the user's decision on a call, and runs the call if it is approved.
+    ///
+    /// # Errors
+    /// [`TwinError::Permission`] if it is unknown, no longer pending or now forbidden, [`TwinError::Unethical`],
+    /// [`TwinError::Stopped`], and store errors. A failing tool call is not an error.
+    pub async fn decide(&self, id: u64, answer: AnswerApproval) -> Result<Approval, TwinError> {
+        let (permissions, tools) = (self.permissions(), &self.inner.tools);
+        let check = |call: Approval| async move {
+            permissions.recheck(&call, tools.facts(&call.tool, &call.parameters))?;
+            self.going(&self.require(&call.twin_id)?)?;
+            self.judge_call(Some(&call.twin_id), &call.tool, &call.parameters)
+                .await
+        };
+        let call = permissions.decide(id, answer, check).await?;
+        if call.state != ApprovalState::Begun {
+            return Ok(call);
+        }
+        let outcome = tools.call(&call.twin_id, &call.tool, call.parameters.clone());
+        let outcome = outcome.await.map_err(|failure| failure.to_string());
+        Ok(permissions.finish(call, outcome).await?)
     }
 
     /// Decides whether an MCP client may make a call as a twin.
@@ -164,11 +127,10 @@ impl Mind {
         parameters: &Value,
     ) -> Result<Clearance, TwinError> {
         self.judge_call(Some(twin_id), tool, parameters).await?;
-        let (mut call, mut wanted) = self.draft(twin_id, tool, parameters);
-        call.after_outside_text = self.client_has_read(tool) && wanted.risk == Risk::Acts;
-        wanted.after_outside_text = call.after_outside_text;
-        call.origin = Origin::Mcp;
-        let decision = permission(self.inner.config.permission, self.tool_rule(&call)?, wanted);
+        let facts = self.inner.tools.facts(tool, parameters);
+        let (call, decision) = self
+            .permissions()
+            .evaluate_client_call(twin_id, tool, parameters, facts)?;
         self.enforce(call, decision).await
     }
 
@@ -188,7 +150,7 @@ impl Mind {
             ))));
         }
         let (call, mut wanted) = self.draft_in_goal(trace, tool, parameters);
-        let rule = self.tool_rule(&call)?;
+        let rule = self.permissions().tool_rule(&call)?;
         // What other nodes may call is set in `[work] tools`.
         let rule = rule.or(trace.guest.as_ref().map(|_| true));
         if matches!(trace.origin, Origin::User | Origin::Schedule) && wanted.risk != Risk::Reads {
@@ -204,7 +166,7 @@ impl Mind {
         }
         // A visitor's words are outside text, so that neither the mode `auto` nor "remember" acts on them.
         wanted.after_outside_text |= trace.origin == Origin::Visitor;
-        self.enforce(call, permission(self.inner.config.permission, rule, wanted))
+        self.enforce(call, self.permissions().evaluate(rule, wanted))
             .await
     }
 
@@ -283,7 +245,7 @@ impl Mind {
             .await
             .ok()?;
         let settled = tokio::select! {
-            settled = self.await_approval(approval.id) => settled.ok()?,
+            settled = self.permissions().await_approval(approval.id) => settled.ok()?,
             () = sink.closed() => return None,
         };
         Some(match settled.state {
@@ -303,19 +265,7 @@ impl Mind {
         step: &PlannedStep,
     ) -> Result<Option<Judged>, TwinError> {
         let (call, wanted) = self.draft_in_goal(trace, &step.tool, &step.parameters);
-        let rule = self.tool_rule(&call)?;
-        let decision = match permission(
-            self.inner.config.permission,
-            rule,
-            Wanted {
-                risk: Risk::Acts,
-                ..wanted
-            },
-        ) {
-            // The mode `auto` does not act on a guess.
-            Permission::Granted if rule.is_none() => Permission::Ask,
-            decision => decision,
-        };
+        let decision = self.permissions().evaluate_guess(&call, wanted)?;
         let output = match self.enforce(call, decision).await? {
             Ok(None) => return Ok(None),
             Ok(Some(approval)) => {

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use cid::Cid;
-use pagi_didcomm::{AnyDid, Party};
 use pagi_macros::dyn_async;
 use pagi_messages::{Did, Verified};
+pub use pagi_permission::{CallFacts, Risk};
 use pagi_playbook::{Artifact, State};
 use serde_json::Value;
 
@@ -68,38 +68,6 @@ pub trait Tools: Send + Sync {
     fn facts(&self, name: &str, parameters: &Value) -> Option<CallFacts>;
 }
 
-/// The facts that decide whether a call needs approval.
-#[derive(Clone, Debug)]
-pub struct CallFacts {
-    /// The tool's registered name, even if it was called by an alias.
-    pub tool: String,
-    /// What it does.
-    pub risk: Risk,
-    /// What the user is shown.
-    pub effect: pagi_api::approvals::Effect,
-    /// Its result may hold text that others wrote.
-    pub returns_outside_text: bool,
-}
-
-/// What a call does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Risk {
-    /// Reads on this machine.
-    Reads,
-    /// Reads from a service that the user set up.
-    Queries,
-    /// Reads from any address, which can carry data out.
-    Browses,
-    /// Changes the twin's own memory.
-    Remembers,
-    /// Writes, sends or changes something.
-    Acts,
-    /// Says something in public, which cannot be taken back.
-    Publishes,
-    /// Runs a script.
-    RunsCode,
-}
-
 /// The playbook the node has adopted.
 #[derive(Clone)]
 pub struct Adopted {
@@ -130,97 +98,6 @@ pub trait Collective: Send + Sync {
     fn goal_ended(&self, reached: bool) {
         let _ = reached;
     }
-}
-
-/// What is known of others' reputation.
-pub trait Reputation: Send + Sync {
-    /// How far this node trusts `did`, from 0 (a stranger) to 1.
-    fn of(&self, did: &Did) -> f64;
-}
-
-/// Transports packed messages to other nodes.
-#[dyn_async]
-pub trait Courier: Send + Sync {
-    /// Whether messages may be posted to `url`, judged by its text alone.
-    ///
-    /// # Errors
-    /// Why not.
-    fn check(&self, url: &str) -> Result<(), String>;
-
-    /// Delivers a packed message to the node of the twin `to`, or posts it to `url`. If the twin is offline,
-    /// delivers to its mailboxes. Returns once the other side has stored it, possibly from an earlier attempt.
-    ///
-    /// # Errors
-    /// [`DeliveryError`].
-    async fn deliver(
-        &self,
-        to: &Did,
-        url: Option<&str>,
-        packed: &str,
-    ) -> Result<Delivered, DeliveryError>;
-
-    /// Delivers a packed message to `to` only if a route is already known. No lookup is made, because that would
-    /// reveal the sender and the recipient.
-    ///
-    /// # Errors
-    /// [`DeliveryError`].
-    async fn deliver_quietly(&self, to: &Did, packed: &str) -> Result<Delivered, DeliveryError>;
-
-    /// Posts a packed message to the endpoint of an agent outside the swarm.
-    ///
-    /// # Errors
-    /// [`DeliveryError`].
-    async fn post(&self, url: &str, packed: &str) -> Result<(), DeliveryError> {
-        let _ = packed;
-        Err(DeliveryError::Never(format!("there is no way to {url}")))
-    }
-
-    /// Fetches the document of a `did:web`.
-    ///
-    /// # Errors
-    /// [`DeliveryError`].
-    async fn fetch_party(
-        &self,
-        did: &AnyDid,
-        freshness: Freshness,
-    ) -> Result<Party, DeliveryError> {
-        let _ = freshness;
-        Err(DeliveryError::Never(format!("there is no way to {did}")))
-    }
-}
-
-/// How new the document of a `did:web` has to be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Freshness {
-    /// It is fetched now.
-    Now,
-    /// A recently cached result is acceptable.
-    Recent,
-}
-
-/// Where a message is now.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Delivered {
-    /// In the recipient's inbox.
-    Stored,
-    /// In a mailbox, as long as the recipient is away.
-    Held {
-        /// A node that has it.
-        by: Did,
-        /// Whether enough mailboxes hold a copy, since a node may be lost.
-        everywhere: bool,
-    },
-}
-
-/// Why a message was not delivered.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DeliveryError {
-    /// The other side cannot be reached, or cannot take it now.
-    #[error("{0}")]
-    Later(String),
-    /// The other side rejects it permanently.
-    #[error("{0}")]
-    Never(String),
 }
 
 /// Why a refinement was not published.

@@ -8,7 +8,7 @@ use pagi_api::{
 use serde_json::{Value, json};
 
 use crate::{
-    Mind, Mode, TwinError,
+    Mind, TwinError,
     executive::{Outcome, Stop},
     planner::{
         self,
@@ -113,7 +113,7 @@ impl Mind {
     pub fn answered(&self, approvals: &[u64], max_chars: usize) -> Option<(RunStatus, String)> {
         let (mut status, mut lines) = (RunStatus::Completed, Vec::new());
         for id in approvals {
-            let call = self.approval(*id).ok()?;
+            let call = self.permissions().approval(*id).ok()?;
             let result = words(&call.result).unwrap_or_else(|| call.result.to_string());
             let result = match result.char_indices().nth(max_chars) {
                 Some((end, _)) => {
@@ -134,17 +134,5 @@ impl Mind {
             lines.push(format!("`{}` {end}", call.tool));
         }
         (!lines.is_empty()).then(|| (status, lines.join("\n")))
-    }
-
-    /// Whether the mode or a rule lets scheduled goals act without asking.
-    #[must_use]
-    pub fn schedules_may_act(&self) -> bool {
-        let Ok(rules) = self.rules() else {
-            return true;
-        };
-        self.inner.config.permission == Mode::Auto
-            || rules.iter().any(|(_, rule)| {
-                rule.allowed && matches!(rule.origin, None | Some(Origin::Schedule))
-            })
     }
 }

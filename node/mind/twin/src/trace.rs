@@ -13,6 +13,7 @@ use pagi_api::{
 };
 use pagi_inference::{ModelError, Turn};
 use pagi_messages::{Event, EventType};
+use pagi_permission::private::shown;
 use pagi_policy::Refusal;
 use pagi_store::{AuditRecord, Batch, MemoryKind, Role, TwinRecord};
 use serde_json::{Value, json};
@@ -30,7 +31,6 @@ use crate::{
         parts::is_not_to_be_kept,
     },
     ports::{Adopted, SCHEDULE_GOAL},
-    private::shown,
     twins::remember,
     usage::Cutoff,
 };
@@ -465,7 +465,7 @@ impl Trace {
                 "first_token_ms": turn.first_token.map(|time| time.as_millis() as u64)}),
         )
         .about_twin(&self.twin.twin_id);
-        self.mind.record_usage(event, model, tokens).await?;
+        self.mind.usage().record(event, model, tokens).await?;
         self.step(StepKind::Inference, model, StepStatus::Ok, &detail, start);
         Ok(())
     }

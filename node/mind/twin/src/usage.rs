@@ -8,7 +8,7 @@ use pagi_api::{
     goal::{GoalStatus, Interaction},
 };
 use pagi_messages::Event;
-use pagi_store::Batch;
+use pagi_store::{Batch, Store};
 use serde_json::json;
 
 use crate::{Mind, TwinError, trace::Trace};
@@ -94,8 +94,30 @@ impl Mind {
             .await
     }
 
+    /// How much the models were used.
+    #[must_use]
+    pub fn usage(&self) -> &UsageMeter {
+        &self.inner.usage
+    }
+}
+
+/// Counts requests and tokens by day and model.
+pub struct UsageMeter {
+    store: Store,
+    /// Held while the day's usage is updated.
+    counting: tokio::sync::Mutex<()>,
+}
+
+impl UsageMeter {
+    pub(crate) fn new(store: Store) -> Self {
+        Self {
+            store,
+            counting: tokio::sync::Mutex::default(),
+        }
+    }
+
     /// Logs a model's answer, and adds its tokens to the day's usage.
-    pub(crate) async fn record_usage(
+    pub(crate) async fn record(
         &self,
         event: Event,
         model: &str,
@@ -103,9 +125,9 @@ impl Mind {
     ) -> Result<(), TwinError> {
         let day = jiff::ZonedDateTime::now().date().to_string();
         let name = format!("{USAGE}{day}/{model:.100}");
-        let _one = self.inner.counting.lock().await;
+        let _one = self.counting.lock().await;
         let before: Usage = self
-            .store()
+            .store
             .document(&name)?
             .and_then(|usage| serde_json::from_value(usage).ok())
             .unwrap_or_default();
@@ -115,7 +137,7 @@ impl Mind {
             requests: before.requests + 1,
             tokens: before.tokens + tokens,
         };
-        self.store()
+        self.store
             .write(Batch::new().event(event).document(name, json!(usage)))
             .await?;
         Ok(())
@@ -125,9 +147,9 @@ impl Mind {
     ///
     /// # Errors
     /// Store errors.
-    pub fn usage(&self) -> Result<Vec<Usage>, TwinError> {
+    pub fn by_day(&self) -> Result<Vec<Usage>, TwinError> {
         Ok(self
-            .store()
+            .store
             .documents(USAGE)?
             .into_iter()
             .filter_map(|(_, usage)| serde_json::from_value(usage).ok())

@@ -8,7 +8,8 @@ use std::{
 
 use pagi_messages::{Did, SigningIdentity};
 use pagi_swarm::{Swarm, SwarmError};
-use pagi_twin::Mind;
+
+use crate::Mail;
 
 /// Interval between announcements. Records are valid for a day, but the peers that store them may leave.
 const AGAIN: Duration = Duration::from_secs(30 * 60);
@@ -47,12 +48,12 @@ impl<T: Clone> Lately<T> {
 }
 
 /// Periodically announces the location of this node and its active twins.
-pub async fn announce(swarm: Swarm, node: SigningIdentity, mind: Mind) {
+pub async fn announce(swarm: Swarm, node: SigningIdentity, mail: Mail) {
     loop {
         let mut identities = vec![node.clone()];
-        let twins = mind.twins().unwrap_or_default();
-        for twin in twins.iter().filter(|twin| twin.is_active()) {
-            match mind.keys().twin(&twin.twin_id, &twin.did) {
+        let twins = mail.store().list_twins().unwrap_or_default();
+        for twin in twins.iter().filter(|twin| twin.state["status"] == "active") {
+            match mail.keys().twin(&twin.twin_id, &twin.did) {
                 Ok(identity) => identities.push(identity),
                 Err(error) => {
                     tracing::warn!(twin_id = twin.twin_id, %error, "a twin without a key")

@@ -19,19 +19,17 @@ use pagi_messages::{Did, Request, Signed};
 use pagi_policy::Egress;
 use pagi_store::Store;
 use pagi_swarm::{InboundRequest, Swarm};
-use pagi_twin::{
-    Mind,
-    messaging::{Carrier, ReceiveError, current_did, shown},
-    ports::{Courier, Delivered, DeliveryError, Freshness},
-};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
+    Mail,
     address_record::{self, Lately},
     http::Http,
     mailbox_client::BOXES,
     mailbox_server::{Handled, MailboxServer},
+    messaging::{Carrier, ReceiveError, current_did, shown},
+    ports::{Courier, Delivered, DeliveryError, Freshness},
     web_dids::WebDids,
 };
 
@@ -422,7 +420,7 @@ impl Courier for SwarmCourier {
 }
 
 /// Handles a message delivered by another node.
-pub async fn answer(mind: &Mind, keeper: &MailboxServer, request: InboundRequest) {
+pub async fn answer(mail: &Mail, keeper: &MailboxServer, request: InboundRequest) {
     let refused = |reason: &str| Reply::Refused {
         reason: reason.to_owned(),
     };
@@ -433,7 +431,7 @@ pub async fn answer(mind: &Mind, keeper: &MailboxServer, request: InboundRequest
         Ok(packed) => match keeper.handle(packed, &by).await {
             Some(handled) => kept(handled),
             None => {
-                let taken = mind.take_message(packed, &Carrier::Node(by)).await;
+                let taken = mail.take_message(packed, &Carrier::Node(by)).await;
                 match (taken.outcome, taken.receipt) {
                     (_, Some(receipt)) => Reply::Settled {
                         receipt: Box::new(receipt),

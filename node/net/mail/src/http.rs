@@ -4,11 +4,13 @@ use pagi_didcomm::media_type;
 use pagi_egress::{Outbound, WebError};
 use pagi_messages::Did;
 use pagi_policy::{Egress, check_url};
-use pagi_twin::ports::DeliveryError;
 use reqwest::{Method, RequestBuilder, Response, StatusCode, header::CONTENT_TYPE};
 use serde_json::Value;
 
-use crate::courier::{DELIVERY_TIME, settled};
+use crate::{
+    courier::{DELIVERY_TIME, settled},
+    ports::DeliveryError,
+};
 
 /// Maximum size of a response body, in bytes.
 const MAX_ANSWER: usize = 64 * 1024;

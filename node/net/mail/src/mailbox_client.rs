@@ -15,12 +15,15 @@ use pagi_mailbox::Lease;
 use pagi_messages::{Did, Request, Signed, SigningIdentity, Verified};
 use pagi_store::{Batch, Store, TwinRecord};
 use pagi_swarm::{Swarm, SwarmError};
-use pagi_twin::{Mind, messaging::ReceiveError};
 use serde_json::json;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-use crate::courier::{SOON, SwarmCourier};
+use crate::{
+    Mail,
+    courier::{SOON, SwarmCourier},
+    messaging::ReceiveError,
+};
 
 /// Target number of boxes with working keepers for each key.
 pub const BOXES: usize = 2;
@@ -94,8 +97,8 @@ impl Conduct {
 
 /// Gets the mail.
 pub struct MailboxClient {
-    /// The twins whose mail it is.
-    pub mind: Mind,
+    /// Receives what is fetched.
+    pub mail: Mail,
     /// The network connection to the keepers.
     pub swarm: Swarm,
     /// Where leases are kept.
@@ -135,7 +138,7 @@ impl MailboxClient {
     /// The twins' current and earlier keys (for mail sent to an old DID), each with whether to lease boxes for
     /// it.
     fn owners(&self) -> Vec<(SigningIdentity, bool)> {
-        let keys = self.mind.keys();
+        let keys = self.mail.keys();
         let twins = self.store.list_twins().unwrap_or_default();
         let of = |twin: &TwinRecord| {
             let mut all = Vec::new();
@@ -323,8 +326,8 @@ impl MailboxClient {
             let delivered = letters.len();
             let (mut ids, mut later) = (Vec::new(), Vec::new());
             for Letter { id, packed } in letters {
-                let mind = self.mind.clone();
-                let taken = whole(async move { mind.take_letter(&packed).await });
+                let mail = self.mail.clone();
+                let taken = whole(async move { mail.take_letter(&packed).await });
                 let Ok(taken) = taken.await else {
                     continue;
                 };

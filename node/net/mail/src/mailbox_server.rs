@@ -15,11 +15,12 @@ use pagi_didcomm::{
 use pagi_mailbox::{Change, Lease, Letter, Mailroom, Quota};
 use pagi_messages::{Did, Signed, SigningIdentity, cid_of};
 use pagi_store::{Batch, Store, StoreError};
-use pagi_twin::messaging::recipients;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use uuid::Uuid;
+
+use crate::messaging::recipients;
 
 /// Longest message to a keeper, bytes: a letter in an envelope of its own.
 pub const MAX_TO_KEEPER: usize = 512 * 1024;

@@ -7,10 +7,12 @@ use std::{
 };
 
 use pagi_didcomm::{AnyDid, Party, resolve::web_url};
-use pagi_twin::ports::{DeliveryError, Freshness};
 use tokio::sync::OnceCell;
 
-use crate::http::Http;
+use crate::{
+    http::Http,
+    ports::{DeliveryError, Freshness},
+};
 
 /// How long a document or a failure is cached. Anybody can post messages in a contact's name, and that must not
 /// cause a request each time.

@@ -115,7 +115,7 @@ pub fn recipients(data: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(data) else {
         return false;
     };
-    let Ok(found) = pagi_twin::messaging::recipients(text) else {
+    let Ok(found) = pagi_mail::recipients(text) else {
         return false;
     };
     assert!(found.len() <= 64, "{} recipients", found.len());

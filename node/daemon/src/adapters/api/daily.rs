@@ -51,6 +51,6 @@ impl Daily for PagiNode {
     }
 
     async fn usage(&self) -> Result<Vec<Usage>, ApiError> {
-        Ok(self.mind.usage()?)
+        Ok(self.mind.usage().by_day()?)
     }
 }

@@ -5,8 +5,9 @@ use std::time::Instant;
 use pagi_api::{ApiError, Thing, approvals::*, mcp::*, now_text, tools::*};
 use pagi_gateway::api_error;
 use pagi_messages::EventType;
+use pagi_permission::private::shown;
 use pagi_store::AuditRecord;
-use pagi_twin::{event_now, private::shown};
+use pagi_twin::event_now;
 use serde_json::json;
 
 use super::PagiNode;
@@ -87,7 +88,7 @@ impl PagiNode {
 #[pagi_macros::dyn_async]
 impl ToolAccess for PagiNode {
     async fn approvals(&self) -> Result<Approvals, ApiError> {
-        Ok(self.mind.approvals()?)
+        Ok(self.mind.permissions().approvals()?)
     }
 
     async fn answer(&self, id: u64, answer: AnswerApproval) -> Result<Approval, ApiError> {
@@ -107,7 +108,7 @@ impl ToolAccess for PagiNode {
     }
 
     async fn await_approval(&self, id: u64) -> Result<Approval, ApiError> {
-        Ok(self.mind.await_approval(id).await?)
+        Ok(self.mind.permissions().await_approval(id).await?)
     }
 
     async fn mcp_servers(&self) -> Result<Vec<McpServer>, ApiError> {
@@ -128,11 +129,11 @@ impl ToolAccess for PagiNode {
 
     async fn add_rule(&self, mut rule: ToolRule) -> Result<ToolRule, ApiError> {
         rule.tool = pagi_gateway::real_name(&rule.tool).to_owned();
-        Ok(self.mind.add_rule(rule).await?)
+        Ok(self.mind.permissions().add_rule(rule).await?)
     }
 
     async fn forget_rules(&self, which: &str) -> Result<Vec<ToolRule>, ApiError> {
-        let rules = self.mind.forget_rules(which).await?;
+        let rules = self.mind.permissions().forget_rules(which).await?;
         if rules.is_empty() {
             return Err(ApiError::NotFound {
                 what: Thing::ToolRule,

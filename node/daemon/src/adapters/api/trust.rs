@@ -22,7 +22,7 @@ use super::PagiNode;
 #[dyn_async]
 impl Trust for PagiNode {
     async fn contacts(&self, twin_id: &str) -> Result<Contacts, ApiError> {
-        self.mind.contacts(twin_id).map_err(ApiError::from)
+        self.mail.contacts(twin_id).map_err(ApiError::from)
     }
 
     async fn change_contacts(
@@ -30,14 +30,14 @@ impl Trust for PagiNode {
         twin_id: &str,
         change: ChangeContacts,
     ) -> Result<Contacts, ApiError> {
-        self.mind
+        self.mail
             .change_contacts(twin_id, change)
             .await
             .map_err(ApiError::from)
     }
 
     async fn rotate_key(&self, twin_id: &str) -> Result<RotatedKey, ApiError> {
-        let statement = self.mind.rotate_key(twin_id).await?;
+        let statement = self.mail.rotate_key(twin_id).await?;
         self.announce_twins().await?;
         let notice = Notice::Rotation {
             statement: statement.clone(),
@@ -53,7 +53,7 @@ impl Trust for PagiNode {
     }
 
     async fn halt(&self) -> Result<Halt, ApiError> {
-        let orders = self.mind.orders();
+        let orders = self.mind.stop_orders().orders();
         let views = orders.all().iter().map(|standing| {
             let order = &standing.signed.body;
             OrderView {
@@ -101,14 +101,17 @@ impl Trust for PagiNode {
         let signed = Verified::sign(&self.identity, order).map_err(ApiError::internal)?;
         let rank = self.board.rank(self.identity.did());
         let swarm = self.board.swarm_name();
-        self.mind.obey(signed.clone(), swarm, rank).await?;
+        self.mind
+            .stop_orders()
+            .obey(signed.clone(), swarm, rank)
+            .await?;
         let order = signed.into_signed();
         self.board.post(Notice::Order { order }).await;
         self.halt().await
     }
 
     async fn override_halt(&self) -> Result<Halt, ApiError> {
-        self.mind.override_stops().await?;
+        self.mind.stop_orders().override_stops().await?;
         self.halt().await
     }
 
@@ -192,7 +195,7 @@ impl Trust for PagiNode {
         let did: Did = did
             .parse()
             .map_err(|error: pagi_messages::DidError| ApiError::invalid(error.to_string()))?;
-        let current = self.mind.current_did(&did)?;
+        let current = self.mail.current_did(&did)?;
         let standing = self.board.credentials.standing(&did)?;
         let mut explained = serde_json::to_value(&standing).map_err(ApiError::internal)?;
         explained["did"] = json!(did);

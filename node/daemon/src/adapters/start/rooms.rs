@@ -9,22 +9,23 @@ use pagi_cli::{
 };
 use pagi_gateway::GatewayConfig;
 use pagi_hive::{ElectionConfig, Hive, HiveConfig, HiveError, git::Bridge};
-use pagi_mail::{MailboxClient, MailboxServer, SwarmCourier};
+use pagi_identity::KeyStore;
+use pagi_mail::{Mail, MailboxClient, MailboxServer, SwarmCourier};
 use pagi_membership::Gate;
 use pagi_messages::{SigningIdentity, wire};
 use pagi_playbook::Genesis;
 use pagi_plugin_host::{AddressCheck, HostConfig, ToolHost};
 use pagi_store::Store;
 use pagi_swarm::{Inbound, Swarm, SwarmConfig, SwarmError};
-use pagi_twin::{Engine, Mind, MindConfig, identity::KeyStore};
+use pagi_twin::{Engine, Mind, MindConfig};
 use pagi_update::{UpdateFolder, Updater};
 use pagi_work::{Driver, Work};
 use tokio::task::JoinHandle;
 
 use super::{RESTORE, RESTORE_STORE};
 use crate::adapters::{
-    Gateway, announcements, cannot, content, evaluate, last_seen::Heard, network, pinning,
-    place::Place, reach, reputation, updates, work,
+    Gateway, announcements, cannot, content, evaluate, last_seen::Heard, mail::MailTwins, network,
+    pinning, place::Place, reach, reputation, updates, work,
 };
 
 /// What every component depends on.
@@ -208,7 +209,7 @@ impl<'a> Base<'a> {
         })
     }
 
-    pub(super) fn mail(
+    pub(super) fn courier(
         &self,
         swarm: &Swarm,
         directory: Arc<network::HivePort>,
@@ -227,7 +228,6 @@ impl<'a> Base<'a> {
         keys: KeyStore,
         gateway: Arc<Gateway>,
         hive: Arc<network::HivePort>,
-        courier: Arc<SwarmCourier>,
     ) -> Result<Mind, CliError> {
         let config = MindConfig {
             // A placeholder until the models are opened.
@@ -238,8 +238,13 @@ impl<'a> Base<'a> {
             permission: self.config.tools.mode,
             models: pagi_model::Models::open(self.data_dir),
         };
-        Mind::new(self.store.clone(), keys, gateway, hive, courier, config)
+        Mind::new(self.store.clone(), keys, gateway, hive, config)
             .map_err(|error| cannot("the mind", &error, "correct [ethics] in config.toml"))
+    }
+
+    pub(super) fn mail(&self, mind: &Mind, courier: Arc<SwarmCourier>) -> Mail {
+        let twins = Arc::new(MailTwins(mind.clone()));
+        Mail::new(self.store.clone(), mind.keys().clone(), twins, courier)
     }
 
     pub(super) fn work(
@@ -270,13 +275,15 @@ impl<'a> Base<'a> {
         swarm: &Swarm,
         hive: &Hive,
         mind: &Mind,
+        mail: &Mail,
     ) -> Result<Arc<announcements::Board>, CliError> {
         let mut founders = self.config.founders()?;
         if let Some(known) = &self.place.known {
             founders.extend(known.block.genesis().founders.iter().cloned());
         }
         let keys = Arc::new(reputation::TwinKeys {
-            mind: mind.clone(),
+            keys: mind.keys().clone(),
+            mail: mail.clone(),
             store: self.store.clone(),
         });
         let me = self.identity.did().clone();
@@ -297,7 +304,7 @@ impl<'a> Base<'a> {
             announcements::Board::new(
                 swarm.clone(),
                 hive.clone(),
-                mind.clone(),
+                (mind.clone(), mail.clone()),
                 pagi_trust::Credentials::new(me, self.store.clone(), keys),
                 updater(board),
                 self.place.network.clone(),
@@ -307,7 +314,7 @@ impl<'a> Base<'a> {
                 },
             )
         });
-        mind.believes(Arc::new(reputation::Reputation(Arc::downgrade(&board))));
+        mail.set_reputation(Arc::new(reputation::Reputation(Arc::downgrade(&board))));
         subscribe(swarm, &board.topic).await?;
         Ok(board)
     }
@@ -348,11 +355,11 @@ impl<'a> Base<'a> {
     pub(super) fn collector(
         &self,
         swarm: &Swarm,
-        mind: &Mind,
+        mail: &Mail,
         post: Arc<SwarmCourier>,
     ) -> Result<Arc<MailboxClient>, CliError> {
         Ok(Arc::new(MailboxClient {
-            mind: mind.clone(),
+            mail: mail.clone(),
             swarm: swarm.clone(),
             store: self.store.clone(),
             post,

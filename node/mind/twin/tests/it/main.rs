@@ -10,9 +10,6 @@
 mod goals;
 mod guests;
 mod honesty;
-mod hostile;
-mod messages;
 mod model_server;
-mod outsiders;
 mod rig;
 mod twins;

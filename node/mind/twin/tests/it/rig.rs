@@ -8,19 +8,16 @@ use std::{
 
 use cid::Cid;
 use pagi_api::twins::CreateTwin;
-use pagi_didcomm::{AnyDid, Party};
+use pagi_identity::KeyStore;
 use pagi_macros::dyn_async;
-use pagi_messages::{Action, Did, Order, Rank, SigningIdentity, Verified};
+use pagi_messages::{Action, Order, Rank, SigningIdentity, Verified};
 use pagi_playbook::{Artifact, Dag, Genesis, Limits, Merged, block, validate_artifact};
 use pagi_policy::EthicsConfig;
 use pagi_store::Store;
 use pagi_twin::{
     Engine, Mind, MindConfig,
-    identity::KeyStore,
     planner::{ToolInfo, answer::CallFailure},
-    ports::{
-        Adopted, Collective, Courier, Delivered, DeliveryError, Freshness, PublishError, Tools,
-    },
+    ports::{Adopted, Collective, PublishError, Tools},
 };
 use serde_json::{Value, json};
 
@@ -47,7 +44,7 @@ pub async fn order(mind: &Mind, action: Action, at_ms: u64) {
     };
     let order = Verified::sign(&SigningIdentity::from_seed(&[9; 32]), order).unwrap();
     let rank = Some(Rank::Founder);
-    mind.obey(order, "test", rank).await.unwrap();
+    mind.stop_orders().obey(order, "test", rank).await.unwrap();
 }
 
 #[dyn_async]
@@ -207,69 +204,8 @@ impl Collective for LoneHive {
     }
 }
 
-/// A postman who keeps what he carries, and brings it to another mind where he is told one.
-#[derive(Default)]
-pub struct Postman {
-    pub carried: Mutex<Vec<String>>,
-    pub other: Mutex<Option<Mind>>,
-    /// What he says in place of going.
-    pub excuse: Mutex<Option<DeliveryError>>,
-    /// Whether he forgets to say that he delivered.
-    pub silent: Mutex<bool>,
-    /// The endpoints that he posted to, and the DIDs that he fetched.
-    pub reached: Mutex<Vec<String>>,
-}
-
-#[dyn_async]
-impl Courier for Postman {
-    fn check(&self, url: &str) -> Result<(), String> {
-        if url.starts_with("http") {
-            Ok(())
-        } else {
-            Err("only http may be posted to".into())
-        }
-    }
-
-    async fn deliver(
-        &self,
-        _: &Did,
-        _: Option<&str>,
-        packed: &str,
-    ) -> Result<Delivered, DeliveryError> {
-        if let Some(excuse) = self.excuse.lock().unwrap().clone() {
-            return Err(excuse);
-        }
-        self.carried.lock().unwrap().push(packed.to_owned());
-        let Some(other) = self.other.lock().unwrap().clone() else {
-            return Err(DeliveryError::Later("nobody is there".into()));
-        };
-        match other.receive_message(packed).await {
-            Ok(_) if *self.silent.lock().unwrap() => {
-                Err(DeliveryError::Later("no receipt came".into()))
-            }
-            Ok(_) | Err(pagi_twin::messaging::ReceiveError::Replayed) => Ok(Delivered::Stored),
-            Err(error) => Err(DeliveryError::Never(error.to_string())),
-        }
-    }
-
-    async fn deliver_quietly(&self, to: &Did, packed: &str) -> Result<Delivered, DeliveryError> {
-        self.deliver(to, None, packed).await
-    }
-
-    async fn post(&self, url: &str, _: &str) -> Result<(), DeliveryError> {
-        self.reached.lock().unwrap().push(url.to_owned());
-        Ok(())
-    }
-
-    async fn fetch_party(&self, did: &AnyDid, _: Freshness) -> Result<Party, DeliveryError> {
-        self.reached.lock().unwrap().push(did.to_string());
-        crate::outsiders::web_party(did).ok_or(DeliveryError::Never("not found".into()))
-    }
-}
-
 /// A mind and what it is joined to.
 pub struct Rig {
-    pub postman: Arc<Postman>,
     pub mind: Mind,
     pub store: Store,
     pub tools: Arc<Toolbox>,
@@ -306,17 +242,14 @@ pub fn rig_in(hive: Arc<LoneHive>, engine: Engine) -> Rig {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path()).unwrap();
     let tools = Arc::new(Toolbox::default());
-    let postman = Arc::new(Postman::default());
     let mind = mind(
         dir.path(),
         store.clone(),
         tools.clone(),
         hive.clone(),
-        postman.clone(),
         engine,
     );
     Rig {
-        postman,
         mind,
         store,
         tools,
@@ -330,7 +263,6 @@ fn mind(
     store: Store,
     tools: Arc<Toolbox>,
     hive: Arc<LoneHive>,
-    postman: Arc<Postman>,
     engine: Engine,
 ) -> Mind {
     let config = MindConfig {
@@ -342,5 +274,5 @@ fn mind(
         models: pagi_model::Models::open(dir),
     };
     let keys = KeyStore::open(&dir.join("keys")).unwrap();
-    Mind::new(store, keys, tools, hive, postman, config).unwrap()
+    Mind::new(store, keys, tools, hive, config).unwrap()
 }
