@@ -11,6 +11,7 @@ mod clock;
 pub mod content;
 pub mod daily;
 mod error;
+mod examples;
 pub mod goal;
 pub mod mcp;
 pub mod membership;

@@ -1,111 +1,17 @@
 //! The tool gateway.
 
-use std::{
-    collections::BTreeMap,
-    ops::Deref,
-    path::PathBuf,
-    sync::{Arc, OnceLock},
-};
+use std::{collections::BTreeMap, path::PathBuf};
 
 use pagi_macros::dyn_async;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub use crate::examples::{Example, Examples};
 use crate::{
     ApiError,
     approvals::{AnswerApproval, Approval, Approvals, ToolRule},
     mcp::{AddMcpServer, McpServer},
 };
-
-/// A request that a tool is for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Example {
-    /// What somebody says.
-    pub request: String,
-    /// The parameters of the call that does it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub parameters: Option<Value>,
-}
-
-/// A tool's examples. Clones share them, since each goal copies the list of tools.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(from = "Vec<Example>", into = "Vec<Example>")]
-pub struct Examples(Arc<Table>);
-
-#[derive(Debug, Default)]
-struct Table {
-    text: &'static str,
-    tool: String,
-    /// Read at their first use: a node without a model has none for them.
-    examples: OnceLock<Vec<Example>>,
-}
-
-impl Examples {
-    /// The examples of `tool` in a table. Each of its lines has the name of a tool, a request and, where they are
-    /// told, the parameters as JSON, with tabs between them.
-    #[must_use]
-    pub fn in_table(text: &'static str, tool: &str) -> Self {
-        Self(Arc::new(Table {
-            text,
-            tool: tool.to_owned(),
-            examples: OnceLock::new(),
-        }))
-    }
-}
-
-impl Deref for Examples {
-    type Target = [Example];
-
-    fn deref(&self) -> &[Example] {
-        let Table {
-            text,
-            tool,
-            examples,
-        } = &*self.0;
-        let example = |line: &str| {
-            let mut cells = line
-                .strip_prefix(tool.as_str())?
-                .strip_prefix('\t')?
-                .split('\t');
-            Some(Example {
-                request: cells.next()?.to_owned(),
-                parameters: cells
-                    .next()
-                    .and_then(|json| serde_json::from_str(json).ok()),
-            })
-        };
-        examples.get_or_init(|| text.lines().filter_map(example).collect())
-    }
-}
-
-impl PartialEq for Examples {
-    fn eq(&self, other: &Self) -> bool {
-        **self == **other
-    }
-}
-
-impl Eq for Examples {}
-
-impl FromIterator<Example> for Examples {
-    fn from_iter<I: IntoIterator<Item = Example>>(examples: I) -> Self {
-        Vec::from_iter(examples).into()
-    }
-}
-
-impl From<Vec<Example>> for Examples {
-    fn from(examples: Vec<Example>) -> Self {
-        Self(Arc::new(Table {
-            examples: examples.into(),
-            ..Table::default()
-        }))
-    }
-}
-
-impl From<Examples> for Vec<Example> {
-    fn from(examples: Examples) -> Self {
-        examples.to_vec()
-    }
-}
 
 /// A tool as the planner and a model see it.
 #[derive(Clone, Debug, PartialEq)]
