@@ -191,11 +191,13 @@ async fn reach(
             "`pagi audit` shows by which rule; `pagi playbook show` shows the rules",
         )
         .into()),
-        GoalStatus::Failed | GoalStatus::Waiting | GoalStatus::Unsure => Err(CliError::after_output(
-            "the goal was not reached",
-            "see the output for what is missing; `pagi tool list` shows what the twin can use",
-        )
-        .into()),
+        GoalStatus::Failed | GoalStatus::Waiting | GoalStatus::Unsure => {
+            Err(CliError::after_output(
+                "the goal was not reached",
+                "see the output for what is missing; `pagi tool list` shows what the twin can use",
+            )
+            .into())
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use clap::{Args, Subcommand};
-use pagi_api::tools::{AllowTool, ExecuteTool, RegisterTool, Tool, ToolDefinition};
+use pagi_api::tools::{AllowTool, Example, ExecuteTool, RegisterTool, Tool, ToolDefinition};
 use serde_json::{Value, json};
 
 use super::{
@@ -63,7 +63,7 @@ pub enum ToolCommand {
 #[derive(Debug, Args)]
 pub struct RegisterArgs {
     /// Take the definition from this JSON file; `-` is standard input
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["name", "description", "url", "endpoint", "parameters", "read_only", "idempotent"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["name", "description", "url", "endpoint", "parameters", "read_only", "idempotent", "examples"])]
     file: Option<OsString>,
     /// The tool's name
     #[arg(long, required_unless_present = "file")]
@@ -86,12 +86,23 @@ pub struct RegisterArgs {
     /// Calling it twice is as calling it once
     #[arg(long)]
     idempotent: bool,
+    /// A request that it is for, or {"request":…,"parameters":{…}}; may be given several times
+    #[arg(long = "example", value_name = "TEXT|JSON", value_parser = example)]
+    examples: Vec<Example>,
     #[command(flatten)]
     twin: OptionalTwinArg,
 }
 
 fn json_text(text: &str) -> Result<Value, serde_json::Error> {
     serde_json::from_str(text)
+}
+
+fn example(text: &str) -> Result<Example, serde_json::Error> {
+    if text.trim_start().starts_with('{') {
+        serde_json::from_str(text)
+    } else {
+        serde_json::from_value(text.into())
+    }
 }
 
 /// Runs a `pagi tool` command.
@@ -238,6 +249,8 @@ fn definition(args: &RegisterArgs) -> Result<RegisterTool, CliError> {
                     .unwrap_or_else(|| json!({ "type": "object" })),
                 read_only: args.read_only,
                 idempotent: args.idempotent,
+                annotations: None,
+                examples: args.examples.clone(),
             },
         }),
     }
@@ -309,6 +322,14 @@ mod tests {
             let error = from_file(bad).unwrap_err();
             assert!(error.cause.contains("cannot be read"), "{bad}: {error:?}");
         }
+    }
+
+    #[test]
+    fn an_example_is_text_unless_it_opens_a_json_object() {
+        assert_eq!(example("7").unwrap().request, "7");
+        let whole = example(r#"{"request":"Greet Ada","parameters":{"name":"Ada"}}"#).unwrap();
+        assert_eq!(whole.parameters, Some(json!({"name": "Ada"})));
+        assert!(example(r#"{"request":"Greet"#).is_err());
     }
 
     #[test]

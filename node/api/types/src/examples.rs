@@ -1,21 +1,69 @@
 //! Example requests, from which the planner learns what a tool is for.
 
 use std::{
+    borrow::Cow,
     ops::Deref,
     sync::{Arc, OnceLock},
 };
 
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// A request that a tool is for.
+/// A request that a tool is for. It is read from a text, or from `{"request": …, "parameters": {…}}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Value")]
 pub struct Example {
     /// What somebody says.
     pub request: String,
     /// The parameters of the call that does it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub parameters: Option<Value>,
+}
+
+impl TryFrom<Value> for Example {
+    type Error = String;
+
+    fn try_from(value: Value) -> Result<Self, String> {
+        const SHAPE: &str = r#"an example is a text, or {"request": "…", "parameters": {…}}"#;
+        let mut members = match value {
+            Value::Object(members) => members,
+            text => Map::from_iter([("request".to_owned(), text)]),
+        };
+        let request = members.remove("request");
+        let parameters = members.remove("parameters").filter(|one| !one.is_null());
+        match (request, members.keys().next()) {
+            (_, Some(unknown)) => Err(format!("`{unknown:.64}` is unknown: {SHAPE}")),
+            (Some(Value::String(request)), None) if parameters.iter().all(Value::is_object) => {
+                Ok(Self {
+                    request,
+                    parameters,
+                })
+            }
+            _ => Err(SHAPE.to_owned()),
+        }
+    }
+}
+
+impl JsonSchema for Example {
+    fn schema_name() -> Cow<'static, str> {
+        "Example".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "description": "A request that a tool is for, alone or with the parameters of its call.",
+            "anyOf": [
+                {"type": "string"},
+                {
+                    "type": "object",
+                    "required": ["request"],
+                    "additionalProperties": false,
+                    "properties": {"request": {"type": "string"}, "parameters": {"type": "object"}}
+                }
+            ]
+        })
+    }
 }
 
 /// A tool's examples. Clones share them, since each goal copies the list of tools.
@@ -201,6 +249,23 @@ mod tests {
         let requests: Vec<&str> = examples.iter().map(|one| &*one.request).collect();
         assert_eq!(requests, ["one", "two"]);
         assert!(Examples::in_table(table, "#t").is_empty());
+    }
+
+    #[test]
+    fn an_example_is_a_text_or_a_request_with_parameters() {
+        let read = |value| serde_json::from_value::<Example>(value).map(|example| json!(example));
+        assert_eq!(read(json!("Hi")).unwrap(), json!({"request": "Hi"}));
+        let whole = json!({"request": "Hi Ada", "parameters": {"name": "Ada"}});
+        assert_eq!(read(whole.clone()).unwrap(), whole);
+        for bad in [
+            json!(7),
+            json!(["Hi", {}]),
+            json!({"parameters": {}}),
+            json!({"request": "Hi", "parameters": "Ada"}),
+            json!({"request": "Hi", "arguments": {}}),
+        ] {
+            assert!(read(bad.clone()).is_err(), "{bad}");
+        }
     }
 
     proptest! {

@@ -20,6 +20,7 @@ pub mod models;
 mod node;
 pub mod schedules;
 mod socket;
+pub mod sources;
 mod spawn;
 pub mod sse;
 pub mod storage;

@@ -51,6 +51,50 @@ pub struct ToolDefinition {
     /// Calling it twice is as calling it once.
     #[serde(default)]
     pub idempotent: bool,
+    /// Another way to give `read_only` and `idempotent`. The node lists only those two.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub annotations: Option<ToolHints>,
+    /// Requests that it is for: at most 200, of at most 500 bytes each. Of a tool that comes with the node, only the
+    /// first three are listed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub examples: Vec<Example>,
+}
+
+impl ToolDefinition {
+    /// Whether it changes nothing, by its own field or its annotations. An annotation that denies it wins.
+    #[must_use]
+    pub fn is_read_only(&self) -> bool {
+        let hints = self.annotations.unwrap_or_default();
+        is_claimed(self.read_only, [hints.read_only, hints.read_only_hint])
+    }
+
+    /// Whether a call may be repeated, by the same rule.
+    #[must_use]
+    pub fn is_idempotent(&self) -> bool {
+        let hints = self.annotations.unwrap_or_default();
+        is_claimed(self.idempotent, [hints.idempotent, hints.idempotent_hint])
+    }
+}
+
+fn is_claimed(field: bool, hints: [Option<bool>; 2]) -> bool {
+    (field || hints.contains(&Some(true))) && !hints.contains(&Some(false))
+}
+
+/// The `annotations` of a tool, spelled as in a manifest or as in MCP. Other members have no effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct ToolHints {
+    /// It changes nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub read_only: Option<bool>,
+    /// MCP's name for `read_only`.
+    #[serde(rename = "readOnlyHint", skip_serializing_if = "Option::is_none")]
+    pub read_only_hint: Option<bool>,
+    /// Calling it twice is as calling it once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub idempotent: Option<bool>,
+    /// MCP's name for `idempotent`.
+    #[serde(rename = "idempotentHint", skip_serializing_if = "Option::is_none")]
+    pub idempotent_hint: Option<bool>,
 }
 
 /// `POST /register_tool`.
@@ -71,6 +115,9 @@ pub struct Tool {
     pub definition: ToolDefinition,
     /// `native`, `registered` or `plugin:NAME@VERSION`.
     pub source: String,
+    /// How many examples it has, listed or not.
+    #[serde(default)]
+    pub example_count: usize,
     /// The twin it was registered for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub twin_id: Option<String>,
@@ -247,4 +294,32 @@ pub trait ToolAccess: Send + Sync {
     async fn folders(&self) -> Result<Vec<PathBuf>, ApiError>;
     /// Opens or closes a folder, and returns the open ones.
     async fn set_folder(&self, request: SetFolder) -> Result<Vec<PathBuf>, ApiError>;
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn annotations_count_in_both_spellings_and_a_denial_wins() {
+        for (read_only, annotations, expected) in [
+            (false, json!(null), false),
+            (true, json!({"title": "Other members are ignored"}), true),
+            (false, json!({"read_only": true}), true),
+            (false, json!({"readOnlyHint": true}), true),
+            (
+                false,
+                json!({"read_only": true, "readOnlyHint": true}),
+                true,
+            ),
+            (true, json!({"readOnlyHint": false}), false),
+        ] {
+            let tool = json!({"name": "n", "read_only": read_only, "annotations": annotations});
+            let read: ToolDefinition = serde_json::from_value(tool.clone()).unwrap();
+            assert_eq!(read.is_read_only(), expected, "{tool}");
+            assert!(!read.is_idempotent());
+        }
+    }
 }

@@ -18,6 +18,7 @@ mod program;
 mod secrets;
 mod stranger;
 mod terminal;
+mod tool_examples;
 mod tool_server;
 mod understanding;
 mod updates;

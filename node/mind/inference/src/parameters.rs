@@ -8,6 +8,8 @@ use super::{ChatModel, ModelError, Question};
 
 /// Maximum length of a description shown to the model, in bytes.
 const MAX_DESCRIPTION_BYTES: usize = 200;
+/// Maximum number of examples shown to the model.
+const MAX_EXAMPLES: usize = 3;
 /// Maximum length of the generated parameters, in tokens.
 const MAX_TOKENS: u32 = 400;
 
@@ -83,11 +85,13 @@ fn conversation(tool: &ToolInfo, request: &str) -> Vec<Value> {
         say("user", &about),
         say("assistant", "Ready."),
     ];
-    for example in tool.examples.iter() {
-        if let Some(parameters) = &example.parameters {
-            messages.push(say("user", &example.request));
-            messages.push(say("assistant", &spaced(parameters)));
-        }
+    let filled = tool.examples.iter().filter_map(|example| {
+        let parameters = example.parameters.as_ref()?;
+        (*parameters != json!({})).then_some((&example.request, parameters))
+    });
+    for (request, parameters) in filled.take(MAX_EXAMPLES) {
+        messages.push(say("user", request));
+        messages.push(say("assistant", &spaced(parameters)));
     }
     messages.push(say("user", request));
     messages

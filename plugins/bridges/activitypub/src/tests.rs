@@ -307,7 +307,9 @@ fn text_that_was_taken_back_is_sent_to_nobody() {
 fn every_example_is_read_and_only_lists_need_no_approval() {
     let tools = tools::all();
     let examples = tools.iter().map(|tool| tool.examples.len()).sum::<usize>();
-    assert_eq!(examples, include_str!("requests.tsv").lines().count());
+    let lines = include_str!("requests.tsv").lines();
+    let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    assert_eq!(examples, lines.count());
     let free = tools.iter().filter(|tool| tool.read_only);
     let free = Vec::from_iter(free.map(|tool| tool.name.as_str()));
     assert_eq!(free, ["list_followers", "list_published_notes"]);

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use pagi_api::tools::Examples;
 use pagi_bridge::{Fault, FaultKind, Tool};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -16,14 +17,12 @@ use crate::{
 
 const DEFAULT_LIMIT: usize = 20;
 const MAX_LIMIT: usize = 1000;
-/// One example on each line: a tool, a request, and the parameters that this means.
+/// Example requests, in the format of [`Examples::in_table`].
 const REQUESTS: &str = include_str!("requests.tsv");
 
 fn tool(name: &str, description: &str, properties: Value, required: &[&str]) -> Tool {
-    let example = |line: &str| {
-        let (request, parameters) = line.strip_prefix(name)?.trim_start().split_once('\t')?;
-        Some((request.to_owned(), serde_json::from_str(parameters).ok()?))
-    };
+    let examples = Vec::from(Examples::in_table(REQUESTS, name)).into_iter();
+    let examples = examples.map(|one| (one.request, one.parameters.unwrap_or_default()));
     let read_only = name.starts_with("list_");
     Tool {
         name: name.to_owned(),
@@ -32,7 +31,7 @@ fn tool(name: &str, description: &str, properties: Value, required: &[&str]) -> 
             "additionalProperties": false}),
         read_only,
         publishes: !read_only,
-        examples: REQUESTS.lines().filter_map(example).collect(),
+        examples: examples.collect(),
     }
 }
 

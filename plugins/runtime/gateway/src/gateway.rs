@@ -225,6 +225,11 @@ impl Gateway {
             check_url(&definition.plugin_url, &self.host.config().egress)
                 .map_err(|refusal| ApiError::Forbidden(refusal.to_string()))?;
         }
+        let annotations = Annotations {
+            read_only: definition.is_read_only(),
+            idempotent: definition.is_idempotent(),
+            open_world: true,
+        };
         let spec = ToolSpec {
             name: definition.name,
             description: definition.description,
@@ -235,14 +240,10 @@ impl Gateway {
             } else {
                 definition.parameters
             },
-            annotations: Annotations {
-                read_only: definition.read_only,
-                idempotent: definition.idempotent,
-                open_world: true,
-            },
+            annotations,
             owner_twin: request.twin_id,
             source: ToolSource::Registered,
-            examples: Default::default(),
+            examples: definition.examples.into(),
         };
         let _registering = self.registering.lock().await;
         let before = self.host.get(&spec.name);

@@ -6,8 +6,16 @@ use pagi_api::{
 };
 use pagi_plugin_host::{ToolError, ToolSource, ToolSpec};
 
+/// Number of examples listed for a tool that comes with the node, which may have hundreds.
+const LISTED_EXAMPLES: usize = 3;
+
 pub(crate) fn view(spec: ToolSpec, allowed: Option<bool>) -> Tool {
+    let listed = match spec.source {
+        ToolSource::Registered | ToolSource::Plugin { .. } => usize::MAX,
+        _ => LISTED_EXAMPLES,
+    };
     Tool {
+        example_count: spec.examples.len(),
         source: match spec.source {
             ToolSource::Skill => "skill".to_owned(),
             ToolSource::Native => "native".to_owned(),
@@ -25,6 +33,8 @@ pub(crate) fn view(spec: ToolSpec, allowed: Option<bool>) -> Tool {
             parameters: spec.parameters,
             read_only: spec.annotations.read_only,
             idempotent: spec.annotations.idempotent,
+            annotations: None,
+            examples: spec.examples.iter().take(listed).cloned().collect(),
         },
         twin_id: spec.owner_twin,
         allowed,

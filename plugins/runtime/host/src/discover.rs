@@ -259,7 +259,7 @@ fn tool_spec(manifest: &Manifest, tool: ManifestTool, plugin_url: String) -> Too
             name: manifest.name.clone(),
             version: manifest.version.clone(),
         },
-        examples: Default::default(),
+        examples: tool.examples.into(),
     }
 }
 
@@ -284,6 +284,7 @@ fn merge(described: &[ManifestTool], registered: Vec<RegisteredTool>) -> Vec<Man
                 parameters: any_object(),
                 plugin_url: None,
                 annotations: Annotations::default(),
+                examples: Vec::new(),
             }),
         }
     }

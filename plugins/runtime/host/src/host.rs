@@ -114,7 +114,7 @@ impl ToolHost {
     /// replaces an earlier one of the same owner, and nothing else.
     ///
     /// # Errors
-    /// [`ToolError::InvalidSpec`] for a bad name, address, endpoint or schema,
+    /// [`ToolError::InvalidSpec`] for a bad name, address, endpoint, example or schema,
     /// [`ToolError::Denied`] if the name is taken, the registry is full, or a `wasm:///` address
     /// lies outside [`HostConfig::wasm_root`], and [`ToolError::Io`] or [`ToolError::BadGuest`]
     /// if the module cannot be used.
@@ -438,9 +438,15 @@ impl std::fmt::Debug for ToolHost {
 }
 
 impl Entry {
-    /// Checks naming and schema.
+    /// Checks naming, examples and schema.
     pub(crate) fn new(spec: ToolSpec, transport: Transport) -> Result<Self, ToolError> {
         spec::check_naming(&spec)?;
+        if matches!(
+            spec.source,
+            ToolSource::Registered | ToolSource::Plugin { .. }
+        ) {
+            spec::check_examples(&spec)?;
+        }
         let schema = match (&transport, &spec.source) {
             (Transport::Native(_), ToolSource::Native) => OnceLock::new(),
             _ => Ok(Schema::compile(&spec.name, &spec.parameters)?).into(),

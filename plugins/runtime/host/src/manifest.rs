@@ -12,12 +12,14 @@
 //! name = "forecast"
 //! description = "Weather forecast of a place"
 //! endpoint = "forecast"         # exported function, or HTTP path
-//! parameters = { type = "object", required = ["place"] }   # JSON Schema, or its JSON text
+//! parameters = { type = "object", properties = { place = { type = "string" } } }   # JSON Schema, or its JSON text
 //! annotations = { read_only = true }
+//! examples = ["Will it rain?", { request = "Is it cold in Oslo?", parameters = { place = "Oslo" } }]
 //! ```
 
 use crate::error::{ToolError, excerpt};
 use crate::spec::{Annotations, any_object, is_name};
+use pagi_api::tools::Example;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -75,6 +77,8 @@ pub struct ManifestTool {
     pub plugin_url: Option<String>,
     /// What callers may assume about its effects.
     pub annotations: Annotations,
+    /// Requests that it is for. The host checks them against the schema when it loads the plugin.
+    pub examples: Vec<Example>,
 }
 
 #[derive(Deserialize)]
@@ -109,6 +113,8 @@ struct RawTool {
     plugin_url: Option<String>,
     #[serde(default)]
     annotations: Annotations,
+    #[serde(default)]
+    examples: Vec<Example>,
 }
 
 impl Manifest {
@@ -218,6 +224,7 @@ fn tool(raw: RawTool) -> Result<ManifestTool, ToolError> {
         parameters,
         plugin_url: raw.plugin_url,
         annotations: raw.annotations,
+        examples: raw.examples,
     })
 }
 
@@ -265,6 +272,22 @@ mod tests {
         assert_eq!(manifest.tools[1].parameters, json!({"type": "object"}));
         assert!(manifest.tools[1].annotations.read_only);
         assert_eq!(manifest.tools[2].parameters, any_object());
+    }
+
+    #[test]
+    fn examples_are_texts_or_tables() {
+        let with = |examples: &str| {
+            Manifest::parse(&format!(
+                "{HEAD}[[tools]]\nname = \"a\"\nexamples = {examples}\n"
+            ))
+        };
+        let manifest = with(r#"["One", { request = "Two", parameters = { n = 2 } }]"#).unwrap();
+        assert_eq!(
+            json!(manifest.tools[0].examples),
+            json!([{"request": "One"}, {"request": "Two", "parameters": {"n": 2}}])
+        );
+        let error = with(r#"[{ text = "One" }]"#).unwrap_err().to_string();
+        assert!(error.contains("`text` is unknown"), "{error}");
     }
 
     #[test]

@@ -29,6 +29,8 @@ impl Schema {
         }
         let options = jsonschema::options()
             .offline()
+            // A `format` tells the planner how to read a value. Drafts before 2019-09 would enforce it.
+            .should_validate_formats(false)
             .with_pattern_options(PatternOptions::regex().size_limit(1 << 20));
         let validator = options
             .build(schema)
@@ -108,6 +110,22 @@ mod tests {
         assert!(schema.check("t", &json!({"to": 7})).is_err());
         let broken = json!({"type": "object", "properties": {"to": {"pattern": "("}}});
         assert!(Schema::compile("t", &broken).is_err());
+    }
+
+    #[test]
+    fn a_format_is_a_hint_in_every_draft() {
+        for draft in [
+            "http://json-schema.org/draft-07/schema#",
+            "https://json-schema.org/draft/2020-12/schema",
+        ] {
+            for format in ["when", "place", "request", "arithmetic", "date"] {
+                let value = json!({"type": "string", "format": format});
+                let schema = json!({"$schema": draft, "properties": {"value": value}});
+                let schema = Schema::compile("t", &schema).unwrap();
+                schema.check("t", &json!({"value": "tomorrow"})).unwrap();
+                assert!(schema.check("t", &json!({"value": 7})).is_err());
+            }
+        }
     }
 
     #[test]

@@ -87,10 +87,10 @@ pub(crate) fn any_object() -> Value {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Annotations {
     /// Changes nothing.
-    #[serde(default)]
+    #[serde(default, alias = "readOnlyHint")]
     pub read_only: bool,
     /// A repeated call has no further effect, so the host may retry an interrupted one.
-    #[serde(default)]
+    #[serde(default, alias = "idempotentHint")]
     pub idempotent: bool,
     /// Talks to the world outside this node.
     #[serde(default)]
@@ -196,6 +196,12 @@ pub(crate) enum Target {
 const LONGEST_NAME: usize = 64;
 const LONGEST_DESCRIPTION: usize = 8 << 10;
 const LONGEST_ADDRESS: usize = 2 << 10;
+/// Maximum number of examples in a registration or a manifest, for each tool.
+const MAX_EXAMPLES: usize = 200;
+/// Maximum length of an example's request, in bytes.
+const MAX_REQUEST_BYTES: usize = 500;
+/// Maximum length of an example's parameters as JSON, in bytes.
+const MAX_EXAMPLE_PARAMETER_BYTES: usize = 2000;
 
 /// Checks name and description.
 pub(crate) fn check_naming(spec: &ToolSpec) -> Result<(), ToolError> {
@@ -210,6 +216,44 @@ pub(crate) fn check_naming(spec: &ToolSpec) -> Result<(), ToolError> {
             &spec.name,
             format!("the description is longer than {LONGEST_DESCRIPTION} bytes"),
         ));
+    }
+    Ok(())
+}
+
+/// Checks the limits of the examples, and that the schema has each parameter that they name. Values are not
+/// checked, since an example may give them in the request's words, or leave some out.
+pub(crate) fn check_examples(spec: &ToolSpec) -> Result<(), ToolError> {
+    let invalid = |reason: String| Err(ToolError::invalid_spec(&spec.name, reason));
+    let count = spec.examples.len();
+    if count > MAX_EXAMPLES {
+        return invalid(format!(
+            "it has {count} examples: give at most {MAX_EXAMPLES}"
+        ));
+    }
+    for (number, example) in (1..).zip(spec.examples.iter()) {
+        if example.request.trim().is_empty() || example.request.len() > MAX_REQUEST_BYTES {
+            return invalid(format!(
+                "the request of example {number} must have 1 to {MAX_REQUEST_BYTES} bytes of text"
+            ));
+        }
+        let Some(parameters) = &example.parameters else {
+            continue;
+        };
+        if parameters.to_string().len() > MAX_EXAMPLE_PARAMETER_BYTES {
+            return invalid(format!(
+                "the parameters of example {number} must have at most {MAX_EXAMPLE_PARAMETER_BYTES} bytes"
+            ));
+        }
+        let mut names = parameters
+            .as_object()
+            .into_iter()
+            .flat_map(|all| all.keys());
+        if let Some(name) = names.find(|name| spec.parameters["properties"].get(name).is_none()) {
+            return invalid(format!(
+                "example {number} has the parameter `{name:.64}`, which the schema lacks: correct the name, \
+                 or add it to the schema's `properties`"
+            ));
+        }
     }
     Ok(())
 }
@@ -372,6 +416,34 @@ mod tests {
                 panic!("refused {endpoint}");
             };
             assert_eq!(export, want);
+        }
+    }
+
+    #[test]
+    fn examples_keep_to_the_limits_and_to_the_schema() {
+        let check = |examples: Value| {
+            let schema = json!({"required": ["city"], "properties": {"city": {}, "day": {}}});
+            let spec = json!({"name": "t", "parameters": schema, "examples": examples});
+            check_examples(&serde_json::from_value(spec).unwrap())
+        };
+        let longest = "x".repeat(MAX_REQUEST_BYTES);
+        check(json!(vec![&longest; MAX_EXAMPLES])).unwrap();
+        check(json!([{"request": "And today?", "parameters": {"day": "today"}}])).unwrap();
+        for (examples, named) in [
+            (json!(vec!["x"; MAX_EXAMPLES + 1]), "201 examples"),
+            (json!(["x", format!("{longest}x")]), "example 2"),
+            (json!([" "]), "example 1"),
+            (
+                json!([{"request": "x", "parameters": {"town": "Oslo"}}]),
+                "`town`",
+            ),
+            (
+                json!([{"request": "x", "parameters": {"city": longest.repeat(4)}}]),
+                "2000",
+            ),
+        ] {
+            let error = check(examples).unwrap_err().to_string();
+            assert!(error.contains(named), "{error}");
         }
     }
 

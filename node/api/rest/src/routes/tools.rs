@@ -23,9 +23,9 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::post("/register_tool", register)
             .about(TAG, "Register a tool")
-            .detail("With a `twin_id`, for that twin alone.")
+            .detail("With a `twin_id`, for that twin alone. `examples` teach the twin which requests the tool is for.")
             .takes::<RegisterTool>(
-                r#"{"tool":{"name":"weather","description":"The weather in a city","plugin_url":"http://127.0.0.1:9000","endpoint":"/weather","parameters":{"type":"object","properties":{"city":{"type":"string"}}}}}"#,
+                r#"{"tool":{"name":"weather","description":"The weather in a city","plugin_url":"http://127.0.0.1:9000","endpoint":"/weather","parameters":{"type":"object","properties":{"city":{"type":"string"}}},"annotations":{"read_only":true},"examples":["Will it rain?",{"request":"How warm is it in Oslo?","parameters":{"city":"Oslo"}}]}}"#,
             )
             .creates()
             .gives::<Tool>(),

@@ -43,6 +43,24 @@ async fn load() -> ToolHost {
     host
 }
 
+#[tokio::test]
+async fn each_example_of_the_manifest_is_a_valid_call() {
+    let host = load().await;
+    let examples = host.get("text_stats").unwrap().examples;
+    assert!(!examples.is_empty());
+    for example in examples.iter() {
+        let parameters = example.parameters.clone().unwrap();
+        assert!(
+            example
+                .request
+                .contains(parameters["text"].as_str().unwrap())
+        );
+        host.execute("text_stats", &Caller::default(), parameters)
+            .await
+            .unwrap();
+    }
+}
+
 async fn stats(host: &ToolHost, text: &str) -> Value {
     host.execute("text_stats", &Caller::default(), json!({"text": text}))
         .await
