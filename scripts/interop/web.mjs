@@ -136,6 +136,38 @@ const day = {
   async 'a goal'() {
     await give("Check this machine's health and report anything above 80%");
     await see('.answer', 'memory');
+    await see('.sources', 'from the tool system_monitor');
+  },
+  async 'a question with choices (made up in the browser)'() {
+    const choices = ['Tell the time', MARKUP].map(label => ({ tool: 'clock', parameters: {}, label }));
+    const sources = [{ type: 'note', id: '1', ts: '2001-05-15T12:00:00Z' }, { type: 'model', name: 'small-model' }];
+    const endings = {
+      Vague: { status: 'unsure', output: `Which do you mean?\n1. Tell the time\n2. ${MARKUP}`, choices },
+      2: { status: 'completed', output: 'The second. Anything else?', choices, sources },
+      none: { status: 'waiting', output: 'A call waits.' },
+    };
+    const sent = [];
+    await page.route('**/interact/*', route => {
+      sent.push(route.request().postDataJSON());
+      const done = { steps: [], engine: 'planner', duration_ms: 1, ...endings[sent.at(-1).goal] };
+      return route.fulfill({ contentType: 'text/event-stream', body: `event: done\ndata: ${JSON.stringify(done)}\n\n` });
+    });
+    await idle();
+    await give('Vague');
+    await see('.badge.warn', 'unsure');
+    assert.deepEqual(await page.locator('.choices button').allTextContents(), ['Tell the time', MARKUP, 'None of these']);
+    await type('Goal', 'Half a thought');
+    await press(MARKUP);
+    await see('.mine', MARKUP);
+    await see('.sources', /from your note of .*2001; the model's own words \(small-model\), not checked/);
+    await inspect('question');
+    await press('None of these');
+    await see('.badge.warn', 'waiting');
+    assert.equal(await page.locator('.choices').count(), 0);
+    assert.equal(await find('textarea').inputValue(), 'Half a thought');
+    assert.deepEqual(sent.map(({ goal }) => goal), ['Vague', '2', 'none']);
+    assert(sent.every(({ conversation }) => conversation && conversation === sent[0].conversation));
+    await page.unroute('**/interact/*');
   },
   async 'an approval refused, and one given'() {
     const parameters = { type: 'object', required: ['message'], properties: { message: { type: 'string' } } };

@@ -1,5 +1,6 @@
 //! `pagi ask` and `pagi plan`.
 
+mod ending;
 mod files;
 
 use std::{io::IsTerminal, path::PathBuf};
@@ -9,6 +10,7 @@ use pagi_api::approvals::{ApprovalState, Approvals};
 use pagi_api::goal::{Attachment, GoalRequest, GoalStatus, Interaction, Plan, PlanRequest, Step};
 use serde::Deserialize;
 
+use self::ending::{ending, how_to_answer};
 use super::{
     CliError, Context, INTERRUPTED, approvals, context,
     select::{OptionalTwinArg, TwinArg},
@@ -83,19 +85,50 @@ pub async fn ask(args: AskArgs, ctx: &Context) -> anyhow::Result<()> {
     let request = |goal| GoalRequest {
         attended: approvals::can_ask(ctx),
         attachments: attachments.clone(),
-        conversation: None,
         ..GoalRequest::new(goal)
     };
-    if let Some(goal) = goal {
-        return tokio::select! {
-            reached = reach(&client, &path, request(goal), Live::new(ctx, ctx.quiet)) => reached,
-            Ok(()) = tokio::signal::ctrl_c() => Err(left_alone().into()),
-        };
+    match goal {
+        Some(goal) => {
+            let named_twin = args.twin.is_given().then_some(twin.twin_id.as_str());
+            ask_once(&client, &path, request, goal, named_twin, ctx).await
+        }
+        None => converse(&client, &path, request, ctx).await,
     }
-    converse(&client, &path, request, ctx).await
 }
 
-/// Reads goals from the terminal in a loop. The twin remembers the earlier turns.
+/// Runs one goal, and on a terminal the answers to the twin's questions too. It names no conversation, so that the
+/// next `pagi ask` can answer a question that stays open.
+async fn ask_once(
+    client: &Client,
+    path: &str,
+    request: impl Fn(String) -> GoalRequest,
+    mut goal: String,
+    named_twin: Option<&str>,
+    ctx: &Context,
+) -> anyhow::Result<()> {
+    loop {
+        let outcome = tokio::select! {
+            reached = reach(client, path, request(goal), Live::new(ctx, ctx.quiet)) => reached?,
+            Ok(()) = tokio::signal::ctrl_c() => return Err(left_alone().into()),
+        };
+        let next = how_to_answer(&outcome, named_twin);
+        if outcome.status != GoalStatus::Unsure {
+            if !outcome.choices.is_empty() && !ctx.json && !ctx.quiet {
+                ctx.note(&next);
+            }
+            return Ok(());
+        }
+        goal = String::new();
+        if approvals::can_ask(ctx) {
+            goal = approvals::prompt("\nYour answer (Enter leaves it open): ").await?;
+        }
+        if goal.trim().is_empty() {
+            return Err(CliError::after_output("the twin has a question", next).into());
+        }
+    }
+}
+
+/// Reads goals from the terminal in a loop. The twin remembers the earlier turns, and a line answers its last question.
 async fn converse(
     client: &Client,
     path: &str,
@@ -103,6 +136,11 @@ async fn converse(
     ctx: &Context,
 ) -> anyhow::Result<()> {
     ctx.note("Type a goal. Ctrl-C stops the twin's goals under way; Ctrl-D ends the conversation.");
+    let conversation = format!("terminal/{}/{}", std::process::id(), pagi_api::now_ms());
+    let request = |goal| GoalRequest {
+        conversation: Some(conversation.clone()),
+        ..request(goal)
+    };
     loop {
         let line = match approvals::line("> ").await {
             Ok(Some(line)) => line,
@@ -160,45 +198,40 @@ fn is_interruption(error: &anyhow::Error) -> bool {
         .is_some_and(|error| error.code == INTERRUPTED)
 }
 
-/// Runs a goal: shows its steps as they end, then its output.
+/// Runs a goal: shows its steps as they end, then its output. A question is no error: the caller gets it.
 async fn reach(
     client: &Client,
     path: &str,
     request: GoalRequest,
     live: Live<'_>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Interaction> {
     let ctx = live.ctx;
     let mut stream = client.post_stream(path, &request).await?;
     let outcome = crate::mcp::attend(client, ctx, watch(client, &mut stream, &live)).await?;
     if ctx.json {
         ctx.document(&outcome)?;
     } else {
-        ctx.print(&ending(&outcome, live.is_brief))?;
+        ctx.print(&ending(&outcome, live.is_brief, ctx.quiet))?;
     }
-    if !outcome.approvals.is_empty() {
-        if approvals::ask_now(client, &outcome.approvals, ctx).await? {
-            return Ok(());
-        }
-        if outcome.status != GoalStatus::Completed {
-            let next = "`pagi approvals` shows what waits, and how to answer";
-            return Err(CliError::after_output("not all was done", next).into());
-        }
-    }
-    match outcome.status {
-        GoalStatus::Completed => Ok(()),
-        GoalStatus::Refused => Err(CliError::after_output(
+    let has_calls = !outcome.approvals.is_empty();
+    let is_settled = has_calls && approvals::ask_now(client, &outcome.approvals, ctx).await?;
+    let (cause, next) = match outcome.status {
+        GoalStatus::Completed | GoalStatus::Unsure => return Ok(outcome),
+        GoalStatus::Waiting if is_settled => return Ok(outcome),
+        GoalStatus::Waiting => (
+            "not all was done",
+            "`pagi approvals` shows what waits, and how to answer",
+        ),
+        GoalStatus::Refused => (
             "the goal was refused",
             "`pagi audit` shows by which rule; `pagi playbook show` shows the rules",
-        )
-        .into()),
-        GoalStatus::Failed | GoalStatus::Waiting | GoalStatus::Unsure => {
-            Err(CliError::after_output(
-                "the goal was not reached",
-                "see the output for what is missing; `pagi tool list` shows what the twin can use",
-            )
-            .into())
-        }
-    }
+        ),
+        GoalStatus::Failed => (
+            "the goal was not reached",
+            "see the output for what is missing; `pagi tool list` shows what the twin can use",
+        ),
+    };
+    Err(CliError::after_output(cause, next).into())
 }
 
 /// The error for Ctrl-C. The node keeps running the goal, so that no work is left half done.
@@ -313,35 +346,6 @@ impl<'a> Live<'a> {
     }
 }
 
-/// The goal's output and, unless `quiet`, a summary of the run.
-fn ending(outcome: &Interaction, quiet: bool) -> String {
-    let output = render::clean_text(&outcome.output);
-    if quiet {
-        return output;
-    }
-    let status = match outcome.status {
-        GoalStatus::Completed => render::good("completed"),
-        GoalStatus::Refused => render::warn("refused"),
-        GoalStatus::Failed if !outcome.approvals.is_empty() => render::warn("waits for you"),
-        GoalStatus::Waiting | GoalStatus::Unsure => render::warn("waits for you"),
-        GoalStatus::Failed => render::bad("failed"),
-    };
-    let mut facts = vec![
-        format!("{status} in {}", render::millis(outcome.duration_ms)),
-        render::clean_line(&outcome.engine),
-    ];
-    if let Some(why) = &outcome.fallback {
-        facts.push(format!(
-            "instead of the configured model: {}",
-            render::clean_line(why)
-        ));
-    }
-    if let Some(cid) = &outcome.artifact_cid {
-        facts.push(format!("learned {}", render::clean_line(cid)));
-    }
-    format!("\n{}\n\n{}", output.trim_end(), facts.join(" · "))
-}
-
 /// Shows the calls a goal would take.
 pub async fn plan(args: PlanArgs, ctx: &Context) -> anyhow::Result<()> {
     let goal = whole(&args.goal)?;
@@ -383,41 +387,6 @@ fn plan_text(plan: &Plan) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn outcome(status: GoalStatus) -> Interaction {
-        Interaction {
-            goal_id: "1".into(),
-            sources: Vec::new(),
-            choices: Vec::new(),
-            missing: Vec::new(),
-            twin_id: "t".into(),
-            goal: "g".into(),
-            status,
-            output: "The load is 3 %.\u{1b}[2J\n".into(),
-            steps: Vec::new(),
-            engine: "planner".into(),
-            fallback: None,
-            case: None,
-            playbook: "p".into(),
-            artifact_cid: Some("bafy".into()),
-            approvals: Vec::new(),
-            duration_ms: 1234,
-        }
-    }
-
-    #[test]
-    fn the_ending_names_status_time_and_artifact_and_quiet_gives_the_output_alone() {
-        let text = ending(&outcome(GoalStatus::Completed), false);
-        let plain = anstream::adapter::strip_str(&text).to_string();
-        assert_eq!(
-            plain,
-            "\nThe load is 3 %.[2J\n\ncompleted in 1.23 s · planner · learned bafy"
-        );
-        assert_eq!(
-            ending(&outcome(GoalStatus::Failed), true),
-            "The load is 3 %.[2J\n"
-        );
-    }
 
     #[test]
     fn a_plan_shows_calls_reasons_and_what_is_missing() {

@@ -20,6 +20,11 @@ pub struct TwinArg {
 }
 
 impl TwinArg {
+    /// Whether the user named a twin.
+    pub fn is_given(&self) -> bool {
+        self.wanted.is_some()
+    }
+
     /// The twin that the argument selects.
     ///
     /// # Errors

@@ -19,23 +19,27 @@ pub(crate) struct Asked {
     pub(crate) attachments: Vec<Attachment>,
 }
 
-/// Collects the goal and the attachments from the client's messages so far.
+/// Collects the attachments of all the client's messages, and as the goal its text since the agent last asked.
 pub(crate) fn asked<'a>(
     messages: impl IntoIterator<Item = &'a Message>,
 ) -> Result<Asked, A2AError> {
-    let own = messages
-        .into_iter()
-        .filter(|message| message.role == Role::User);
-    let mut asked = Asked::default();
-    for (count, part) in own.flat_map(|message| &message.parts).enumerate() {
-        if count == MAX_PARTS {
+    let (mut asked, mut count) = (Asked::default(), 0);
+    for message in messages {
+        if message.role != Role::User {
+            asked.goal.clear();
+            continue;
+        }
+        count += message.parts.len();
+        if count > MAX_PARTS {
             return Err(A2AError::invalid_params(format!(
                 "a task has at most {MAX_PARTS} parts"
             )));
         }
-        match (&part.content, &part.filename) {
-            (PartContent::Text(text), None) => asked.goal.extend([text, "\n"]),
-            _ => asked.attachments.push(attachment(part)?),
+        for part in &message.parts {
+            match (&part.content, &part.filename) {
+                (PartContent::Text(text), None) => asked.goal.extend([text, "\n"]),
+                _ => asked.attachments.push(attachment(part)?),
+            }
         }
     }
     asked.goal = asked.goal.trim().to_owned();
@@ -119,6 +123,15 @@ fn artifact(id: &str, parts: Vec<Part>) -> Artifact {
 /// The answer, or a piece of it.
 pub(crate) fn answer(text: &str) -> Artifact {
     artifact(ANSWER, vec![Part::text(text)])
+}
+
+/// The whole answer. Its metadata has the goal's `sources`, if there are any.
+pub(crate) fn sourced_answer(text: &str, done: Option<&Interaction>) -> Artifact {
+    let sources = done.map(|done| &done.sources).filter(|all| !all.is_empty());
+    Artifact {
+        metadata: sources.map(|all| [("sources".to_owned(), serde_json::json!(all))].into()),
+        ..answer(text)
+    }
 }
 
 /// The files that a goal's tools stored, by their CIDs.

@@ -17,6 +17,10 @@ use crate::{Agent, parts};
 pub(crate) enum Stage {
     /// The client has not said yet what to do.
     NeedsGoal,
+    /// The twin has asked a question, which the client can answer until this time (Unix milliseconds).
+    NeedsAnswer {
+        until_ms: u64,
+    },
     /// Nothing was done yet.
     Ready,
     /// A twin of this node works on the task. It is not restarted, since it may have had side effects.

@@ -67,8 +67,8 @@ pub(crate) fn take_message(
             "the task belongs to another context",
         ));
     }
-    let is_asked_for =
-        matches!(record.stage, Stage::NeedsGoal) && record.history().len() < MAX_MESSAGES;
+    let is_asked_for = matches!(record.stage, Stage::NeedsGoal | Stage::NeedsAnswer { .. })
+        && record.history().len() < MAX_MESSAGES;
     if !record.history().is_empty() && !is_asked_for {
         return Err(A2AError::unsupported_operation(
             "this task takes no more messages: send yours with its `contextId` and no `taskId`",

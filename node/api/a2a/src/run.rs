@@ -2,11 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
-use a2a::{A2AError, Artifact, Role, TaskState};
+use a2a::{A2AError, Role, TaskState};
 use pagi_api::{
     ApiError,
     approvals::Origin,
-    goal::{Attachment, GoalRequest, GoalStatus, Progress, StepKind},
+    goal::{Attachment, GoalRequest, GoalStatus, Interaction, Progress, StepKind},
     now_ms,
     schedules::Budget,
 };
@@ -20,11 +20,15 @@ use crate::{
 
 /// How long a task waits for a node that is offline.
 const REMOTE_LIFE: Duration = Duration::from_secs(7 * 24 * 3600);
+/// How long a task waits for the answer to a question; the twin keeps the question no longer.
+const QUESTION_LIFE: Duration = Duration::from_secs(15 * 60);
 /// How many earlier tasks of the same context a model is shown.
 const EARLIER_TASKS: usize = 8;
 const PROGRESS_QUEUE: usize = 256;
 const INTERRUPTED: &str =
     "The node stopped during this task. It was not begun again, since it may have acted.";
+const UNANSWERED: &str = "The question was not answered in time. Send the request again.";
+const SUPERSEDED: &str = "A later task of this context took the place of this question.";
 
 impl Server {
     /// Works on a task until it ends or is cancelled.
@@ -41,6 +45,13 @@ impl Server {
                     Stage::NeedsGoal => {
                         let _ = events.recv().await;
                         Ok(())
+                    }
+                    Stage::NeedsAnswer { until_ms } => {
+                        let wait = Duration::from_millis(until_ms.saturating_sub(now_ms()));
+                        match tokio::time::timeout(wait, events.recv()).await {
+                            Ok(_) => Ok(()),
+                            Err(_) => self.drop_question(key, TaskState::Failed, UNANSWERED).await,
+                        }
                     }
                     Stage::Ready if record.agent.place == Place::Here => {
                         self.run_here(&record).await
@@ -101,7 +112,7 @@ impl Server {
         key: &str,
         status: GoalStatus,
         text: &str,
-        files: Option<Artifact>,
+        done: Option<&Interaction>,
     ) -> Result<(), A2AError> {
         let state = match status {
             GoalStatus::Completed => TaskState::Completed,
@@ -111,7 +122,8 @@ impl Server {
         let mut change = |record: &mut Record| {
             let mut events = Vec::new();
             if status == GoalStatus::Completed {
-                for artifact in std::iter::once(parts::answer(text)).chain(files.clone()) {
+                let answer = parts::sourced_answer(text, done);
+                for artifact in std::iter::once(answer).chain(done.and_then(parts::files)) {
                     events.extend(record.set_artifact(artifact));
                 }
             }
@@ -119,6 +131,29 @@ impl Server {
             Ok(events)
         };
         self.tasks.change(key, &mut change).await.map(drop)
+    }
+
+    /// Ends a task if it still waits for an answer.
+    async fn drop_question(&self, key: &str, state: TaskState, why: &str) -> Result<(), A2AError> {
+        let mut change = |record: &mut Record| {
+            Ok(match record.stage {
+                Stage::NeedsAnswer { .. } => {
+                    record.set_status(state.clone(), Some(why), SystemTime::now())
+                }
+                _ => Vec::new(),
+            })
+        };
+        self.tasks.change(key, &mut change).await.map(drop)
+    }
+
+    /// Cancels the other tasks of this conversation that wait for an answer. The twin keeps one question for each
+    /// conversation, so a late "1" would pick from another task's choices.
+    async fn supersede_questions(&self, record: &Record) -> Result<(), A2AError> {
+        for key in self.tasks.questions_in_context_of(record).await {
+            self.drop_question(&key, TaskState::Canceled, SUPERSEDED)
+                .await?;
+        }
+        Ok(())
     }
 
     /// The messages of this context's earlier tasks, as an attachment for a model. Conversations with other agents
@@ -158,7 +193,8 @@ impl Server {
             origin: Origin::Visitor,
             budget: Some(Budget::default()),
             attachments: asked.attachments,
-            conversation: None,
+            // Clients choose their context ids, so the token's name keeps them apart.
+            conversation: Some(format!("a2a/{}/{}", record.owner, record.task.context_id)),
             ..GoalRequest::new(asked.goal)
         };
         let _turn = self.running.acquire().await.map_err(internal)?;
@@ -180,10 +216,22 @@ impl Server {
                 done = &mut goal => break done.map_err(internal)?,
             }
         };
+        self.supersede_questions(record).await?;
+        self.report(key, &done).await
+    }
+
+    /// Ends the task with the outcome of its goal, or lets it wait for an answer or for approvals.
+    async fn report(&self, key: &str, done: &Interaction) -> Result<(), A2AError> {
         if done.approvals.is_empty() {
+            if done.status != GoalStatus::Unsure {
+                return self.end(key, done.status, &done.output, Some(done)).await;
+            }
+            let until_ms = now_ms().saturating_add(QUESTION_LIFE.as_secs() * 1000);
+            let (stage, question) = (Stage::NeedsAnswer { until_ms }, Some(&*done.output));
             return self
-                .end(key, done.status, &done.output, parts::files(&done))
-                .await;
+                .advance(key, stage, TaskState::InputRequired, question)
+                .await
+                .map(drop);
         }
         let tools: Vec<&str> = done
             .approvals

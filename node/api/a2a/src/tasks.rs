@@ -8,7 +8,7 @@ use serde_json::json;
 use tokio::sync::{Mutex, broadcast};
 use tokio_util::sync::CancellationToken;
 
-use crate::record::Record;
+use crate::record::{Record, Stage};
 
 /// The document prefix of open tasks; the task's key follows. Only open tasks are read at startup.
 const OPEN: &str = "a2a/open/";
@@ -186,6 +186,18 @@ impl Tasks {
             approvals.extend(live.record.approvals());
         }
         Ok(approvals)
+    }
+
+    /// The keys of the tasks that wait for an answer, and share the token, twin and context of `record`.
+    pub(crate) async fn questions_in_context_of(&self, record: &Record) -> Vec<String> {
+        let open = self.open.lock().await;
+        let asking = open.values().map(|live| &live.record).filter(|other| {
+            matches!(other.stage, Stage::NeedsAnswer { .. })
+                && other.owner == record.owner
+                && other.agent.did == record.agent.did
+                && other.task.context_id == record.task.context_id
+        });
+        asking.map(Record::key).collect()
     }
 
     /// Those of `approvals` that no task waits for. Equal calls share one approval.

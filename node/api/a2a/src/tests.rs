@@ -18,9 +18,10 @@ use tokio::sync::mpsc;
 use crate::{
     Agent, Host, Place, Server, Skill,
     client::{ClientError, RemoteAgent},
+    record::{Record, Stage},
 };
 
-/// Says which goals were begun. The goal "hang" never ends; any other is echoed, after a piece of it.
+/// Says which goals were begun. The goal "hang" never ends, "vague" ends unsure; any other is echoed, after a piece of it.
 struct Echo(mpsc::UnboundedSender<GoalRequest>);
 
 #[dyn_async]
@@ -66,8 +67,13 @@ impl Host for Echo {
         if goal.goal == "hang" {
             std::future::pending::<()>().await;
         }
-        let done = json!({"twin_id": twin_id, "goal": "", "status": "completed", "output": format!("{twin_id}: {}", goal.goal),
-            "steps": [], "engine": "", "playbook": "", "duration_ms": 0});
+        let status = if goal.goal == "vague" {
+            "unsure"
+        } else {
+            "completed"
+        };
+        let done = json!({"twin_id": twin_id, "goal": "", "status": status, "output": format!("{twin_id}: {}", goal.goal),
+            "sources": [{"type": "twin"}], "steps": [], "engine": "", "playbook": "", "duration_ms": 0});
         Ok(serde_json::from_value(done).unwrap())
     }
 
@@ -183,6 +189,68 @@ async fn the_whole_answer_replaces_what_was_streamed_and_a_context_is_remembered
         .map(|goal| goal.attachments.len())
         .collect();
     assert_eq!(shown, [0, 1, 0]);
+}
+
+/// A message whose `field` has this id.
+fn saying_in(field: &str, id: &Value, text: &str) -> Value {
+    let mut params = saying(text);
+    params["message"][field] = id.clone();
+    params
+}
+
+#[tokio::test]
+async fn a_question_needs_input_and_the_next_message_alone_answers_it() {
+    let mut bench = Bench::new();
+    let asked = bench.rpc("SendMessage", saying("vague")).await["result"]["task"].take();
+    assert_eq!(asked["status"]["state"], "TASK_STATE_INPUT_REQUIRED");
+    assert_eq!(asked["status"]["message"]["parts"][0]["text"], "a: vague");
+    let of_another = A2aRequest {
+        caller: "two".into(),
+        ..request(
+            "SendMessage",
+            saying_in("contextId", &asked["contextId"], "2"),
+        )
+    };
+    bench.serve(of_another).await;
+    let pick = saying_in("taskId", &asked["id"], "1");
+    let done = bench.rpc("SendMessage", pick).await["result"]["task"].take();
+    assert_eq!(answer(&done), "a: 1");
+    assert_eq!(
+        done["artifacts"][0]["metadata"]["sources"][0]["type"],
+        "twin"
+    );
+    let [question, foreign, own] = [(); 3].map(|()| bench.begun.try_recv().unwrap().conversation);
+    assert!(question == own && question != foreign);
+}
+
+#[tokio::test]
+async fn a_later_question_of_the_context_cancels_the_earlier_one() {
+    let bench = Bench::new();
+    let first = bench.rpc("SendMessage", saying("vague")).await["result"]["task"].take();
+    let again = saying_in("contextId", &first["contextId"], "vague");
+    let second = bench.rpc("SendMessage", again).await["result"]["task"].take();
+    assert_eq!(second["status"]["state"], "TASK_STATE_INPUT_REQUIRED");
+    let late = bench
+        .rpc("SendMessage", saying_in("taskId", &first["id"], "1"))
+        .await;
+    assert_eq!(late["error"]["code"], error_code::UNSUPPORTED_OPERATION);
+}
+
+#[tokio::test]
+async fn a_question_that_has_expired_fails_its_task() {
+    let before = Bench::new();
+    let id = before.rpc("SendMessage", saying("vague")).await["result"]["task"]["id"].take();
+    before.server.stop();
+    let key = crate::tasks::key("one", id.as_str().unwrap());
+    let mut expire = |record: &mut Record| {
+        record.stage = Stage::NeedsAnswer { until_ms: 0 };
+        Ok(Vec::new())
+    };
+    before.server.tasks.change(&key, &mut expire).await.unwrap();
+    let after = Bench::on(before.store.clone(), before._dir.clone());
+    after.rpc("SubscribeToTask", json!({"id": id})).await;
+    let task = after.rpc("GetTask", json!({"id": id})).await;
+    assert_eq!(task["result"]["status"]["state"], "TASK_STATE_FAILED");
 }
 
 #[tokio::test]

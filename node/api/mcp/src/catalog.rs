@@ -8,7 +8,7 @@ use futures::StreamExt;
 use pagi_api::{
     ApiError, Node, Thing,
     approvals::{Approval, ApprovalState, Origin},
-    goal::{GoalRequest, GoalStatus, Progress},
+    goal::{GoalRequest, GoalStatus, Interaction, Progress},
     tools::ExecuteTool,
     twins::Twin,
     work::TaskNews,
@@ -35,7 +35,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(50);
 /// that a rule names what the client calls.
 #[rustfmt::skip]
 const TOOLS: [(&str, bool, &str, &[&str]); 12] = [
-    (ASK_TWIN, false, "Gives a goal in plain words to a twin (an agent) on this machine, and returns its answer", &["goal"]),
+    (ASK_TWIN, false, "Gives a goal in plain words to a twin (an agent) on this machine, and returns its answer. If the status is `unsure`, the output is a question, and the next goal answers it", &["goal"]),
     (ASK_SWARM, false, "Gives a goal in plain words to another machine of the swarm, and returns its answer", &["goal"]),
     ("list_known_twins", true, "Lists who is there: the twins of the swarm, with DID, name and tools", &[]),
     ("didcomm_send_message", false, "Sends a private, encrypted message to a twin's DID", &["to_did", "body"]),
@@ -59,6 +59,9 @@ fn schema(tool: &str, required: &[&str]) -> Map<String, Value> {
         .collect();
     match tool {
         WAIT => properties["id"] = json!({"type": "integer"}),
+        ASK_TWIN => {
+            properties["conversation"] = json!({"type": "string", "description": "any name; only a goal with the same name answers the twin's question"})
+        }
         ASK_SWARM => {
             properties["deadline_s"] =
                 json!({"type": "integer", "description": "seconds to wait; 600 unless given"})
@@ -122,6 +125,35 @@ fn waiting(approval: &Approval) -> Value {
     json!({"approval_id": id, "next": next})
 }
 
+/// How a goal ended, for the client. All but `completed` is an error, so that no client takes a question for a result.
+fn goal_result(outcome: &Interaction) -> CallToolResult {
+    let mut result = json!({"status": outcome.status, "output": outcome.output});
+    for (name, list) in [
+        ("sources", json!(outcome.sources)),
+        ("choices", json!(outcome.choices)),
+        ("missing", json!(outcome.missing)),
+        ("approvals", outcome.approvals.iter().map(waiting).collect()),
+    ] {
+        if list != json!([]) {
+            result[name] = list;
+        }
+    }
+    if outcome.status == GoalStatus::Unsure || !outcome.choices.is_empty() {
+        let answer = if outcome.choices.is_empty() {
+            "the missing value"
+        } else {
+            "the number of a choice, counted from 1, or \"none\""
+        };
+        result["next"] = json!(format!(
+            "The output ends with a question. To answer it, call {ASK_TWIN} again for the same twin and conversation; the goal is {answer}. Ask the user if you do not know."
+        ));
+    }
+    match outcome.status {
+        GoalStatus::Completed => CallToolResult::structured(result),
+        _ => CallToolResult::structured_error(result),
+    }
+}
+
 impl NodeCatalog {
     async fn twin(&self, call: &Call) -> Result<Twin, ApiError> {
         let wanted = &call.arguments["twin"];
@@ -138,6 +170,7 @@ impl NodeCatalog {
         let twin = self.twin(call).await?;
         let request = GoalRequest {
             origin: Origin::Mcp,
+            conversation: call.arguments["conversation"].as_str().map(str::to_owned),
             ..GoalRequest::new(text(call, "goal")?)
         };
         let (sink, mut progress) = tokio::sync::mpsc::channel(64);
@@ -152,15 +185,7 @@ impl NodeCatalog {
             self.0.interact(&twin.twin_id, request, Some(sink)),
             call.cancelled.run_until_cancelled(report)
         );
-        let outcome = outcome?;
-        let mut result = json!({"status": outcome.status, "output": outcome.output});
-        if !outcome.approvals.is_empty() {
-            result["approvals"] = outcome.approvals.iter().map(waiting).collect();
-        }
-        Ok(match outcome.status {
-            GoalStatus::Completed => CallToolResult::structured(result),
-            _ => CallToolResult::structured_error(result),
-        })
+        Ok(goal_result(&outcome?))
     }
 
     async fn execute(&self, call: &Call) -> Result<CallToolResult, ApiError> {
@@ -254,5 +279,25 @@ impl NodeCatalog {
         Ok(CallToolResult::structured_error(json!(
             self.0.cancel_swarm_task(id).await?
         )))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_question_reaches_the_client_with_its_choices_and_is_no_result() {
+        let choices = json!([{"tool": "clock", "parameters": {}, "label": "Tell the time"}]);
+        let outcome = json!({"twin_id": "t", "goal": "g", "status": "unsure", "output": "Which?",
+            "choices": choices, "steps": [], "engine": "", "playbook": "", "duration_ms": 0});
+        let result = goal_result(&serde_json::from_value(outcome).unwrap());
+        assert_eq!(result.is_error, Some(true));
+        let content = result.structured_content.unwrap();
+        assert_eq!(
+            (&content["output"], &content["choices"]),
+            (&json!("Which?"), &choices)
+        );
+        assert!(content["next"].is_string() && content.get("approvals").is_none());
     }
 }

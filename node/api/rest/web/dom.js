@@ -50,7 +50,7 @@ export function time(text) {
 
 const TONES = {
   good: /^(ok|done|completed|active|running|merged|delivered|allowed|new)$/,
-  warn: /^(waiting|review|pending|queued|held|interrupted|login_required)$/,
+  warn: /^(waiting|unsure|review|pending|queued|held|interrupted|login_required)$/,
   bad: /^(failed|refused|rejected|denied)$/,
 };
 export const badge = (word, tone = Object.keys(TONES).find(name => TONES[name].test(word)) ?? 'plain') =>
@@ -76,7 +76,7 @@ export const problem = error => set(h('.problem',
   error.next && h('p', h('b', 'Next: '), prose(error.next))), { role: 'alert' });
 
 /** Runs what the user asked for, once at a time, and shows a failure next to the control. */
-async function attempt(control, action) {
+export async function attempt(control, action) {
   // Not `disabled`, which would throw the keyboard's focus away.
   if (control.ariaDisabled === 'true') return;
   const place = control.closest('form, .list > *, section') ?? control.parentElement;

@@ -2,7 +2,7 @@
 import { emit, get, may, post, state, stream, twinName, url } from './api.js';
 import { approvalList, waitingCalls } from './approvals.js';
 import {
-  badge, button, capital, count, details, empty, exact, facts, field, fill, form, h, input, meta, problem, prose, say, set, submit,
+  attempt, badge, button, capital, count, details, empty, exact, facts, field, fill, form, h, input, meta, problem, prose, say, set, submit,
 } from './dom.js';
 
 const EXAMPLES = ["Check this machine's health and report anything above 80%", 'What time is it in Tokyo?', 'Remind me tomorrow at 9 to call Anna'];
@@ -26,6 +26,19 @@ export const welcome = () => ({
 // Odd parts are fenced code.
 const answerText = text => text.split(/^```.*\n?/m).map((part, index) => (index % 2 ? h('pre', part) : prose(part)));
 
+function day(text) {
+  const date = new Date(text);
+  return date.toLocaleDateString([], { day: 'numeric', month: 'long', year: date.getFullYear() === new Date().getFullYear() ? undefined : 'numeric' });
+}
+
+const SOURCES = {
+  tool: ({ name }) => `from the tool ${name}`,
+  note: ({ ts }) => `from your note of ${day(ts)}`,
+  model: ({ name }) => `the model's own words (${name}), not checked`,
+  twin: () => 'from what the twin knows about itself',
+};
+const sourceLine = sources => sources?.length > 0 && h('p.meta.sources', [...new Set(sources.map(one => SOURCES[one.type]?.(one) ?? one.type))].join('; '));
+
 function stepRow(step) {
   const tool = step.kind === 'tool';
   const line = [tool ? h('code', step.name) : h('b', capital(step.kind)), ' ', step.status !== 'ok' && [badge(step.status), ' '], step.detail];
@@ -43,8 +56,13 @@ export default function talk(twin) {
   // The goal of somebody who may not approve ends when its stream is closed.
   let reading;
   const stop = set(button('Stop', () => (may('approve') ? post(url`/interact/${twin}/stop`) : reading.abort())), { hidden: true });
+  const sender = submit('Send');
   const composer = form('.card', send, chips, goal,
-    h('.actions', picker, may('admin') && button('Attach files', () => picker.click(), '.quiet'), h('.actions.end', stop, submit('Send'))));
+    h('.actions', picker, may('admin') && button('Attach files', () => picker.click(), '.quiet'), h('.actions.end', stop, sender)));
+  // A name of its own keeps another tab or a terminal from answering this page's question.
+  const conversation = `web/${crypto.getRandomValues(new Uint32Array(2)).join('-')}`;
+  // Only the newest question can be answered, so one element moves from turn to turn.
+  const choices = set(h('.actions.choices'), { role: 'group', 'aria-label': 'Choices' });
   // For each approval, the list of the goal that asked for it.
   const asked = new Map();
   const lists = new Set();
@@ -81,15 +99,30 @@ export default function talk(twin) {
       // A goal counts as the user's word, so a file's name must not read as a sentence.
       lines.push(`Attached file ${file.name.replace(/[^\p{L}\p{N}.-]+/gu, '_').slice(-60)}: ${cid}`);
     }
-    reading = new AbortController();
-    const events = stream(url`/interact/${twin}`, { goal: lines.join('\n'), attended: true }, reading.signal);
-    stop.hidden = false;
-    try {
-      // The draft stays until the node has taken the goal.
-      await events.next();
+    await give(lines.join('\n'), lines.join('\n'), () => {
       if (goal.value.startsWith(typed)) goal.value = goal.value.slice(typed.length);
       for (const [chip] of sending) { files.delete(chip); chip.remove(); }
-      await watch(lines.join('\n'), events);
+    });
+  }
+
+  // A pick counts as a press of Send, so that one goal runs at a time.
+  const choice = (label, text) => button(label, () => attempt(sender, () => give(text, label, () => goal.focus())));
+
+  function offer(options, turn) {
+    fill(choices, options.map(({ label }, index) => choice(label, String(index + 1))), choice('None of these', 'none'));
+    turn.append(choices);
+  }
+
+  /** Sends `text` as a goal and shows it as `shown`. The draft and the choices stay until the node has taken it. */
+  async function give(text, shown, onTaken) {
+    reading = new AbortController();
+    const events = stream(url`/interact/${twin}`, { goal: text, attended: true, conversation }, reading.signal);
+    stop.hidden = false;
+    try {
+      await events.next();
+      onTaken();
+      choices.remove();
+      await watch(shown, events);
     } finally {
       if (document.activeElement === stop) goal.focus();
       stop.hidden = true;
@@ -121,7 +154,8 @@ export default function talk(twin) {
         // The node drops steps for a slow reader.
         if (steps.children.length !== data.steps.length) fill(steps, data.steps.map(stepRow));
         fill(status, badge(data.status), ` ${count(data.steps.length, 'step')} · ${data.engine} · ${(data.duration_ms / 1000).toFixed(1)} s`);
-        fill(answer, answerText(data.output), data.fallback && meta(data.fallback));
+        fill(answer, answerText(data.output), data.fallback && meta(data.fallback), sourceLine(data.sources));
+        if (data.choices?.length) offer(data.choices, turn);
         if (!trace.matches(':hover, :focus-within')) trace.open = false;
         return say(data.output);
       }

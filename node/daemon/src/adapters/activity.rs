@@ -1,10 +1,11 @@
-//! Counts the twins' activity since the node started, from the event log, for `/metrics`.
+//! Counts the twins' activity since the node started, mostly from the event log, for `/metrics`.
 
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering::Relaxed},
 };
 
+use pagi_api::goal::GoalStatus;
 use pagi_messages::EventType;
 use pagi_store::{EventFilter, Store};
 use serde_json::Value;
@@ -24,11 +25,31 @@ const COUNTERS: [Counter; 8] = [
     ("pagi_schedule_failures_total", "Runs of schedules that failed.", EventType::ScheduleRan, |run| (run["status"] == "failed").into()),
 ];
 
+/// Name, help text and the status counted, for goals that a user or an agent gave.
+#[rustfmt::skip]
+const ENDINGS: [(&str, &str, GoalStatus); 5] = [
+    ("pagi_goals_completed_total", "Goals of users and agents that were reached.", GoalStatus::Completed),
+    ("pagi_goals_unsure_total", "Goals of users and agents that ended with a question.", GoalStatus::Unsure),
+    ("pagi_goals_waiting_total", "Goals of users and agents that left a call waiting for approval.", GoalStatus::Waiting),
+    ("pagi_goals_refused_total", "Goals of users and agents that were refused.", GoalStatus::Refused),
+    ("pagi_goals_failed_total", "Goals of users and agents that were not reached.", GoalStatus::Failed),
+];
+
 /// The counters.
 #[derive(Default)]
-pub(super) struct Activity([AtomicU64; COUNTERS.len()]);
+pub(super) struct Activity {
+    events: [AtomicU64; COUNTERS.len()],
+    endings: [AtomicU64; ENDINGS.len()],
+}
 
 impl Activity {
+    /// Counts a goal of a user or an agent by how it ended.
+    pub(super) fn goal_ended(&self, status: GoalStatus) {
+        for ((.., counted), count) in ENDINGS.iter().zip(&self.endings) {
+            count.fetch_add((*counted == status).into(), Relaxed);
+        }
+    }
+
     /// Counts from now until the store closes.
     pub(super) fn count(self: Arc<Self>, store: &Store) -> impl Future<Output = ()> + use<> {
         let mut tail = store.follow(
@@ -37,7 +58,7 @@ impl Activity {
         );
         async move {
             while let Ok(Some(logged)) = tail.next().await {
-                for ((_, _, kind, weigh), count) in COUNTERS.iter().zip(&self.0) {
+                for ((_, _, kind, weigh), count) in COUNTERS.iter().zip(&self.events) {
                     if *kind == logged.event.event_type {
                         count.fetch_add(weigh(&logged.event.payload), Relaxed);
                     }
@@ -48,9 +69,26 @@ impl Activity {
 
     /// The name, help text and value of each counter.
     pub(super) fn read(&self) -> impl Iterator<Item = (&str, &str, u64)> {
-        COUNTERS
-            .iter()
-            .zip(&self.0)
-            .map(|((name, help, ..), count)| (*name, *help, count.load(Relaxed)))
+        let events = COUNTERS.iter().map(|(name, help, ..)| (*name, *help));
+        let endings = ENDINGS.iter().map(|(name, help, _)| (*name, *help));
+        let counts = self.events.iter().chain(&self.endings);
+        events
+            .chain(endings)
+            .zip(counts)
+            .map(|((name, help), count)| (name, help, count.load(Relaxed)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_goal_counts_under_its_status_alone() {
+        let activity = Activity::default();
+        activity.goal_ended(GoalStatus::Unsure);
+        let risen = activity.read().filter(|(.., count)| *count > 0);
+        let risen: Vec<_> = risen.map(|(name, _, count)| (name, count)).collect();
+        assert_eq!(risen, [("pagi_goals_unsure_total", 1)]);
     }
 }

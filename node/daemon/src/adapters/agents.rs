@@ -116,7 +116,12 @@ impl Host for Twins {
         goal: GoalRequest,
         progress: ProgressSink,
     ) -> Result<Interaction, ApiError> {
-        Ok(self.mind.interact(twin_id, goal, Some(progress)).await?)
+        let done = self.mind.interact(twin_id, goal, Some(progress)).await?;
+        // A task that resumes while the node starts must not fail for want of a counter.
+        if let Ok(node) = self.node() {
+            node.activity.goal_ended(done.status);
+        }
+        Ok(done)
     }
 
     async fn await_approvals(&self, ids: &[u64]) -> Result<(GoalStatus, String), ApiError> {

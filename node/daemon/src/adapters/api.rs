@@ -179,10 +179,9 @@ impl Node for PagiNode {
         request: GoalRequest,
         progress: Option<ProgressSink>,
     ) -> Result<Interaction, ApiError> {
-        self.mind
-            .interact(twin_id, request, progress)
-            .await
-            .map_err(ApiError::from)
+        let done = self.mind.interact(twin_id, request, progress).await?;
+        self.activity.goal_ended(done.status);
+        Ok(done)
     }
 
     async fn plan(&self, request: PlanRequest) -> Result<Plan, ApiError> {

@@ -213,7 +213,13 @@ fn outcome(done: Interaction) -> Outcome {
                 reason: format!("the worker's ethics gate refused it: {why}"),
             }
         }
-        GoalStatus::Failed | GoalStatus::Waiting | GoalStatus::Unsure => Outcome::Failed {
+        GoalStatus::Unsure => Outcome::Failed {
+            reason: format!(
+                "the worker was unsure, so give a clearer goal. It asked: {}",
+                done.output
+            ),
+        },
+        GoalStatus::Failed | GoalStatus::Waiting => Outcome::Failed {
             reason: done.output,
         },
     }

@@ -40,6 +40,13 @@ pub struct Request {
     pub wish: Wish,
 }
 
+impl Request {
+    /// Names its conversation, so that only the same person in the same room answers the twin's question.
+    pub fn conversation(&self) -> String {
+        format!("matrix/{}/{}", self.room, self.person)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Job {
     request: Request,

@@ -9,7 +9,7 @@ use futures::StreamExt;
 use pagi_api::{
     LoggedEvent, Problem,
     approvals::{ApprovalState, Approvals},
-    goal::{GoalRequest, Interaction},
+    goal::GoalRequest,
     now_ms,
     schedules::Run,
     twins::Twin,
@@ -277,6 +277,7 @@ impl Link {
     async fn reach(&self, request: &Request, goal: &str, twin: &str) -> Result<String, NodeError> {
         let body = GoalRequest {
             attended: true,
+            conversation: Some(request.conversation()),
             ..GoalRequest::new(goal)
         };
         let call = self
@@ -285,7 +286,7 @@ impl Link {
         let mut events = Node::events(call.json(&body)).await?;
         while let Some(event) = events.next().await {
             let end = match event.event.as_str() {
-                "done" => serde_json::from_str(&event.data).map(|done: Interaction| done.output),
+                "done" => serde_json::from_str(&event.data).map(|done| words::answer(&done)),
                 "problem" => serde_json::from_str(&event.data).map(|why: Problem| why.detail),
                 "approval" => {
                     let waits = |machine: &mut Machine| machine.waits(request);

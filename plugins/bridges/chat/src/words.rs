@@ -2,7 +2,9 @@
 
 use pagi_api::{
     approvals::{Answer, Approval, ApprovalState, Origin},
+    goal::Interaction,
     schedules::Run,
+    sources,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -15,7 +17,7 @@ const PART_BYTES: usize = 8_000;
 const PARTS: usize = 8;
 
 /// The greeting, and the answer to `!help`.
-pub const HELP: &str = "Write a goal, and the twin answers. Results of schedules and calls that wait for \
+pub const HELP: &str = "Write a goal, and the twin answers. If it asks back, your next message answers that. Results of schedules and calls that wait for \
 approval come to the room where you last wrote.\n\
 !approvals shows what waits\n\
 !approve NUMBER or !deny NUMBER answers it; add \"always\" to make that a rule\n\
@@ -59,6 +61,8 @@ pub enum Wish {
 }
 
 /// Reads a message. A mistyped command gets help and never reaches the twin.
+///
+/// A bare "yes" or number is a goal, which answers the twin's question. It never decides an approval.
 pub fn wish(text: &str) -> Wish {
     let lower = text.to_lowercase();
     let words: Vec<&str> = lower.trim_start_matches('!').split_whitespace().collect();
@@ -159,6 +163,29 @@ pub fn settled(call: &Approval) -> String {
     }
 }
 
+/// The twin's answer or question, with what it rests on in a last line.
+pub fn answer(done: &Interaction) -> String {
+    match sources::describe(&done.sources, day) {
+        Some(sources) => format!("{}\n({sources})", done.output.trim_end()),
+        None => done.output.clone(),
+    }
+}
+
+/// The local day of an RFC 3339 time, such as "3 May"; with its year unless that is this one.
+fn day(ts: &str) -> Option<String> {
+    let now = jiff::ZonedDateTime::now();
+    let then = ts
+        .parse::<jiff::Timestamp>()
+        .ok()?
+        .to_zoned_datetime(now.time_zone().clone());
+    let format = if then.year() == now.year() {
+        "%-d %B"
+    } else {
+        "%-d %B %Y"
+    };
+    Some(then.strftime(format).to_string())
+}
+
 /// The result of a schedule.
 pub fn run(run: &Run) -> String {
     format!("Schedule {}: {}", run.schedule_id, run.text())
@@ -203,7 +230,14 @@ mod tests {
     fn only_a_clear_answer_decides() {
         assert_eq!(wish("!approve 3"), Wish::Decide(3, Answer::Once));
         assert_eq!(wish("Deny 3 always"), Wish::Decide(3, Answer::Never));
-        for goal in ["yes", "approve 3 holidays", "stop", "do not approve 3"] {
+        for goal in [
+            "yes",
+            "no",
+            "3",
+            "approve 3 holidays",
+            "stop",
+            "do not approve 3",
+        ] {
             assert_eq!(wish(goal), Wish::Goal(goal.into()));
         }
         for mistyped in ["!aprove 3", "!approve", "!approve 3 4", "!"] {
@@ -229,6 +263,16 @@ mod tests {
 
         call.parameters = json!({"body": "x".repeat(PARTS * PART_BYTES)});
         assert!(!approval(&call).1);
+    }
+
+    #[test]
+    fn an_answer_ends_with_its_sources() {
+        let done = json!({"twin_id": "t", "goal": "g", "status": "completed", "output": "It is noon.\n",
+            "steps": [], "engine": "", "playbook": "", "duration_ms": 0, "sources": [{"type": "tool", "name": "clock"}]});
+        let mut done: Interaction = serde_json::from_value(done).unwrap();
+        assert_eq!(answer(&done), "It is noon.\n(from the tool clock)");
+        done.sources.clear();
+        assert_eq!(answer(&done), done.output);
     }
 
     #[test]

@@ -114,7 +114,7 @@ struct RawTool {
     #[serde(default)]
     annotations: Annotations,
     #[serde(default)]
-    examples: Vec<Example>,
+    examples: Vec<Value>,
 }
 
 impl Manifest {
@@ -217,6 +217,11 @@ fn tool(raw: RawTool) -> Result<ManifestTool, ToolError> {
             shown(&raw.name)
         )));
     }
+    let examples = (1..).zip(raw.examples).map(|(number, example)| {
+        Example::try_from(example)
+            .map_err(|why| invalid(format!("example {number} of `{}`: {why}", shown(&raw.name))))
+    });
+    let examples = examples.collect::<Result<_, _>>()?;
     Ok(ManifestTool {
         name: raw.name,
         description: raw.description,
@@ -224,7 +229,7 @@ fn tool(raw: RawTool) -> Result<ManifestTool, ToolError> {
         parameters,
         plugin_url: raw.plugin_url,
         annotations: raw.annotations,
-        examples: raw.examples,
+        examples,
     })
 }
 

@@ -43,9 +43,12 @@ pub(super) fn routes() -> Vec<Route> {
             .detail(
                 "With `Accept: text/event-stream` the steps come as they happen: events `step` and \
                  `text`, then one `done` with the whole outcome, or one `problem`. A goal goes on \
-                 when its client leaves; the event log shows how it ended.",
+                 when its client leaves; the event log shows how it ended. With the status `unsure`, \
+                 `output` is a question with `choices` or `missing`, and the next goal of the same \
+                 `conversation` answers it, as `{\"goal\":\"1\"}` does. With `waiting`, `approvals` lists \
+                 the calls that wait for a yes. `sources` says what an answer rests on.",
             )
-            .takes::<GoalRequest>(r#"{"goal":"Check the disk and warn me above 80 %"}"#)
+            .takes::<GoalRequest>(r#"{"goal":"Check the disk and warn me above 80 %","conversation":"desk"}"#)
             .gives::<Interaction>()
             .gives_as(
                 "text/event-stream",
@@ -119,6 +122,11 @@ async fn interact(
         (request.origin, request.attended) = (Origin::Visitor, false);
     } else if !caller.may(Right::Admin) {
         request.origin = Origin::User;
+    }
+    // Tokens share an origin, so without its name one token could answer another's question.
+    if !caller.may(Right::Admin) {
+        let named = request.conversation.unwrap_or_default();
+        request.conversation = Some(format!("token/{}/{named}", caller.grant.name));
     }
     if !wants_stream(&headers) {
         return Ok(Json(api.node.interact(&twin_id, request, None).await?).into_response());

@@ -139,8 +139,12 @@ impl FakeNode {
             delta: "forty".into(),
         });
         tell(Progress::Step(steps[1].clone()));
+        let output = match request.goal.as_str() {
+            "name the conversation" => request.conversation.clone().unwrap_or_default(),
+            _ => "forty-two".to_owned(),
+        };
         let interaction: Interaction = shape(json!({
-            "twin_id": twin_id, "goal": request.goal, "status": "completed", "output": "forty-two",
+            "twin_id": twin_id, "goal": request.goal, "status": "completed", "output": output,
             "steps": steps, "engine": "planner", "playbook": "bafy", "duration_ms": 2,
         }));
         tell(Progress::Done(Box::new(interaction.clone())));

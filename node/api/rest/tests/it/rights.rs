@@ -107,6 +107,30 @@ async fn every_route_is_closed_to_a_token_unless_it_is_listed_here() {
 }
 
 #[tokio::test]
+async fn no_token_gets_into_the_conversation_of_another() {
+    let server = start().await;
+    server.client().send("POST", "/twins", "").await;
+    let reached = async |client: &Client, conversation: Value| {
+        let goal = json!({"goal": "name the conversation", "conversation": conversation});
+        client.post("/interact/t1", &goal).await.json()["output"].take()
+    };
+    let anna = showing(
+        &server.stranger(),
+        &create(&server, "anna", "ask", None).await,
+    );
+    let ben = showing(
+        &server.stranger(),
+        &create(&server, "ben", "ask", None).await,
+    );
+    let hers = reached(&anna, Value::Null).await;
+    assert_eq!(reached(&anna, Value::Null).await, hers);
+    assert_ne!(reached(&server.client(), Value::Null).await, hers);
+    for guess in [Value::Null, hers.clone()] {
+        assert_ne!(reached(&ben, guess).await, hers);
+    }
+}
+
+#[tokio::test]
 async fn a_login_has_its_makers_rights_and_ends_by_logout_or_with_its_maker() {
     let server = start().await;
     let anna = showing(

@@ -193,6 +193,30 @@ fn only_what_was_shown_in_full_is_approved() {
 }
 
 #[test]
+fn an_answer_goes_to_its_own_conversation_and_decides_no_approval() {
+    let mut machine = machine();
+    machine.approvals(&[Approval {
+        id: 1,
+        ..Approval::default()
+    }]);
+    let mut conversations = Vec::new();
+    for (room, body) in [("!a", "yes"), ("!a", "1"), ("!b", "2")] {
+        write(&mut machine, room, body);
+        let request = machine.start().unwrap();
+        assert_eq!(request.wish, Wish::Goal(body.into()));
+        machine.ended(&request, &[]);
+        conversations.push(request.conversation());
+        let of_another = Request {
+            person: EVE.into(),
+            ..request
+        };
+        assert!(!conversations.contains(&of_another.conversation()));
+    }
+    assert_eq!(conversations[0], conversations[1]);
+    assert_ne!(conversations[1], conversations[2]);
+}
+
+#[test]
 fn a_goal_that_waits_lets_others_pass_and_stop_empties_the_queue() {
     let mut machine = machine();
     for body in ["one", "two", "three"] {

@@ -185,6 +185,7 @@ impl Node for FakeNode {
         self.wrote("register_tool");
         Ok(Tool {
             unreachable: None,
+            example_count: request.tool.examples.len(),
             definition: request.tool,
             source: "registered".into(),
             twin_id: request.twin_id,
