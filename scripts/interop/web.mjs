@@ -133,6 +133,11 @@ const day = {
     await inspect('hello');
     [twin] = await node.api('/twins');
   },
+  async 'the offer of a model, declined'() {
+    await press('No, thanks');
+    await gone('section', 'Get a small model?');
+    assert.equal((await node.api('/models/offer')).open, false);
+  },
   async 'a goal'() {
     await give("Check this machine's health and report anything above 80%");
     await see('.answer', 'memory');

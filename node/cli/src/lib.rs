@@ -68,6 +68,7 @@ pub use self::{
     context::Context,
     error::{CliError, OutputClosed},
     launch::{DemoArgs, NodeProgram, Ready, RunArgs, is_loopback},
+    model::offer_model,
     store_advice::store_advice,
     swarm::accept_again,
 };

@@ -1,5 +1,6 @@
 //! `pagi model`: the models that goals may be given to.
 
+mod offer;
 mod peers;
 mod pull;
 
@@ -11,6 +12,7 @@ use pagi_twin::Engine;
 use serde::Serialize;
 use serde_json::json;
 
+pub use self::offer::offer_model;
 use super::{CliError, Context, interrupted};
 use crate::{
     config::{self, Config},
@@ -214,7 +216,8 @@ async fn choose(args: UseArgs, ctx: &Context, files: &Files) -> anyhow::Result<(
     let mut lenders = peers::nodes(ctx, &args.peers).await?;
     if url.is_empty() && lenders.is_empty() {
         let installed = files.installed();
-        if let Some(model) = installed.iter().find(|model| model.name == name) {
+        let in_catalogue = known(name).map_or(name, |known| known.name);
+        if let Some(model) = installed.iter().find(|model| model.name == in_catalogue) {
             files.choose(model).map_err(failed)?;
             if model.r#use == Use::Text {
                 config::set_model(&ctx.data_dir, "", "", &[])?;

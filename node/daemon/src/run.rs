@@ -1,6 +1,7 @@
 //! `pagi run` and `pagi up`: the daemon, from the data directory to Ctrl-C.
 
 use std::{
+    convert::Infallible,
     fs::{self, File},
     io::{self, Write},
     net::SocketAddr,
@@ -92,6 +93,7 @@ pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
                 }
                 Ok(())
             }
+            never = offer_model(ctx), if up => match never {},
             () = running.restart_wanted() => {
                 switches = true;
                 Ok(())
@@ -117,6 +119,12 @@ pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
         Err(cause) if is_full => start_again(cause.to_string(), &ctx.data_dir, &mut stop).await,
         ended => ended,
     }
+}
+
+/// Makes the offer of a first model, and then waits for ever: its end must not end the node.
+async fn offer_model(ctx: &Context) -> Infallible {
+    pagi_cli::offer_model(ctx).await;
+    std::future::pending().await
 }
 
 /// The invitation: given directly, or read from the named file, or from standard input for `-`. The latter two

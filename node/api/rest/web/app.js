@@ -5,6 +5,7 @@ import { capital, count, field, fill, form, h, input, option, problem, prose, sa
 import approvals, { waitingCalls } from './approvals.js';
 import memory from './memory.js';
 import messages from './messages.js';
+import { loadOffer, offerCard } from './offer.js';
 import playbook from './playbook.js';
 import schedules from './schedules.js';
 import settings, { applyTheme } from './settings.js';
@@ -50,7 +51,7 @@ function route() {
   if (page === made.get(key)) return;
   page = made.get(key);
   main.ariaBusy = 'true';
-  fill(main, h('header', set(h('h1', page.title), { tabindex: -1 }), h('p', page.lead)), page.view);
+  fill(main, h('header', set(h('h1', page.title), { tabindex: -1 }), h('p', page.lead)), name === names[0] && offerCard(), page.view);
   for (const a of $('nav').children) a.ariaCurrent = a.hash === `#/${name}` ? 'page' : null;
   scrollTo(0, 0);
   if (document.activeElement !== $('#twin')) $('h1').focus({ preventScroll: true });
@@ -95,7 +96,7 @@ async function refresh(whole = true) {
   reading = true;
   try {
     if (whole) await loadFrame();
-    await Promise.all([page?.load?.(), whole && loadUnread()]);
+    await Promise.all([page?.load?.(), whole && loadUnread(), whole && loadOffer()]);
     const stopped = state.twins.find(twin => twin.twin_id === state.twin)?.stopped;
     if (link === 'live') notify(stopped && { title: 'This twin is stopped', detail: stopped, next: 'See `pagi resume --help`.' });
   } catch (error) {

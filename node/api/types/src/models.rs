@@ -88,6 +88,63 @@ pub struct ModelTrial {
     pub told: String,
 }
 
+/// `GET /models/offer`: the model that a node without any offers to download.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct ModelOffer {
+    /// Whether to ask the user: the node has no model, and nobody has answered yet.
+    pub open: bool,
+    /// The model's name in the catalogue.
+    pub model: String,
+    /// The size of the download, in bytes.
+    pub bytes: u64,
+    /// The URL of the model hub.
+    pub source: String,
+    /// The model's licence, as an SPDX identifier.
+    pub licence: String,
+    /// The download, if one was started since the node runs.
+    pub download: Option<Download>,
+}
+
+/// How far the download of the offered model is.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(tag = "state", rename_all = "snake_case")]
+pub enum Download {
+    /// It is under way.
+    Running {
+        /// Bytes so far.
+        bytes: u64,
+    },
+    /// The model is installed.
+    Done,
+    /// It failed. Another one goes on where this one stopped.
+    Failed {
+        /// Why.
+        cause: String,
+    },
+}
+
+/// A model of a server on the node's machine.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct ServerModel {
+    /// The program that usually listens there.
+    #[serde(default)]
+    pub program: String,
+    /// The base of the server's API.
+    pub url: String,
+    /// The model's name on that server.
+    pub model: String,
+}
+
+/// `POST /models/offer`: the user's answer.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct OfferAnswer {
+    /// Whether to download the offered model.
+    pub download: bool,
+    /// The model to give goals to from now on: one of `GET /models/servers`.
+    #[serde(default)]
+    pub server: Option<ServerModel>,
+}
+
 /// The models of a node.
 #[dyn_async]
 pub trait NodeModels: Send + Sync {
@@ -95,6 +152,13 @@ pub trait NodeModels: Send + Sync {
     async fn view(&self) -> Result<ModelsView, ApiError>;
     /// Reads `[inference]` of `config.toml` again. Goals under way keep their model. The view has no peers.
     async fn reload(&self) -> Result<ModelsView, ApiError>;
+    /// The offer of a first model.
+    async fn offer(&self) -> Result<ModelOffer, ApiError>;
+    /// Closes the offer for good, and does what `answer` says. A download goes on in the background.
+    /// [`ApiError::Invalid`] if no server on this machine has the named model; then nothing changes.
+    async fn answer_offer(&self, answer: OfferAnswer) -> Result<ModelOffer, ApiError>;
+    /// The models of the servers on this machine, which are asked now.
+    async fn server_models(&self) -> Result<Vec<ServerModel>, ApiError>;
     /// Lets the language model make one tool call.
     async fn trial(&self) -> Result<ModelTrial, ApiError>;
     /// Up to 1 MiB of a model's file from the node with the DID `node`, unchecked; nothing beyond its end.

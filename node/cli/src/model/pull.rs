@@ -94,13 +94,27 @@ pub(super) async fn pull(args: PullArgs, ctx: &Context, files: &Files) -> anyhow
     // Errors are ignored: the reload only lets the node prepare, and the next goal finds the models anyway.
     let _ = reload(ctx).await;
     let got: Vec<Installed> = wanted.into_iter().filter_map(installed).collect();
-    ctx.show(&got, || {
-        let names: Vec<&str> = got.iter().map(|model| model.name.as_str()).collect();
-        format!(
+    ctx.show(&got, || summary(files, &got))
+}
+
+/// Says that `models` are ready, and how to choose those that another model comes before.
+fn summary(files: &Files, models: &[Installed]) -> String {
+    let is_used = |model: &&Installed| files.in_use(model.r#use).as_ref() == Some(model);
+    let (used, unused): (Vec<_>, Vec<_>) = models.iter().partition(is_used);
+    let names: Vec<&str> = used.iter().map(|model| model.name.as_str()).collect();
+    let mut lines = Vec::new();
+    if !names.is_empty() {
+        lines.push(format!(
             "ready: {}; a running node uses them from the next goal on",
             names.join(", ")
-        )
-    })
+        ));
+    }
+    for Installed { name, r#use, .. } in unused {
+        lines.push(format!(
+            "ready, but another model is used for {use}: `pagi model use {name}` changes that"
+        ));
+    }
+    lines.join("\n")
 }
 
 fn announce(ctx: &Context, model: &Known, size: u64, source: &str) {
@@ -177,20 +191,20 @@ async fn may_use_hub(ctx: &Context, args: &PullArgs, models: &[&Known]) -> anyho
 }
 
 /// A progress line that is redrawn in place. Only shown on a terminal.
-struct Line {
+pub(super) struct Line {
     terminal: bool,
     shown: Option<Instant>,
 }
 
 impl Line {
-    fn new(ctx: &Context) -> Self {
+    pub(super) fn new(ctx: &Context) -> Self {
         Self {
             terminal: !ctx.quiet && std::io::IsTerminal::is_terminal(&std::io::stderr()),
             shown: None,
         }
     }
 
-    fn show(&mut self, progress: Progress) {
+    pub(super) fn show(&mut self, progress: Progress) {
         let soon = self
             .shown
             .is_some_and(|shown| shown.elapsed().as_millis() < 200);

@@ -19,6 +19,7 @@ mod mail;
 mod models;
 mod network;
 mod node_tools;
+mod offer;
 mod peer_exchange;
 mod pinning;
 mod place;

@@ -9,16 +9,22 @@ use std::{
 
 use pagi_api::{
     ApiError,
-    models::{ModelTrial, ModelsView, NodeModels},
+    models::{ModelOffer, ModelTrial, ModelsView, NodeModels, OfferAnswer, ServerModel},
 };
-use pagi_cli::{CliError, config::Config};
+use pagi_cli::{
+    CliError,
+    config::{self, Config},
+};
 use pagi_inference::ChatModel;
 use pagi_lending::{Borrower, Lender, Lent, Link, LocalModels};
 use pagi_macros::dyn_async;
 use pagi_messages::{Did, Request};
+use pagi_model::Files;
 use pagi_swarm::Swarm;
 use pagi_twin::{Engine, Mind};
 use tokio::sync::watch;
+
+use super::offer::{self, Offer};
 
 /// Maximum number of connected nodes asked which models they offer.
 const PEERS_ASKED: usize = 64;
@@ -31,6 +37,7 @@ pub struct ModelRoom {
     link: Arc<SwarmLink>,
     data_dir: PathBuf,
     lenders: watch::Sender<Vec<Did>>,
+    offer: Offer,
     pub(super) lender: Arc<Lender>,
 }
 
@@ -48,6 +55,7 @@ impl ModelRoom {
             link: Arc::new(SwarmLink(swarm.clone())),
             data_dir: data_dir.to_owned(),
             lenders: watch::Sender::default(),
+            offer: Offer::new(Files::of(data_dir)),
             lender: Lender::new(me.clone(), Arc::new(OwnModels(mind.clone()))),
         };
         room.apply(config)?;
@@ -109,6 +117,36 @@ impl NodeModels for ModelRoom {
         applied.map_err(|error| ApiError::invalid(format!("{}; {}", error.cause, error.next)))?;
         pagi_api::spawn(self.mind.clone().read_ahead());
         Ok(self.own())
+    }
+
+    async fn offer(&self) -> Result<ModelOffer, ApiError> {
+        Ok(self.offer.view(self.mind.language_model().is_some()))
+    }
+
+    async fn answer_offer(&self, answer: OfferAnswer) -> Result<ModelOffer, ApiError> {
+        if let Some(ServerModel { url, model, .. }) = &answer.server {
+            let found = offer::server_models().await;
+            if !found
+                .iter()
+                .any(|one| one.url == *url && one.model == *model)
+            {
+                return Err(ApiError::invalid(
+                    "`server`: no server on this machine has that model now; `pagi model list` shows what there is",
+                ));
+            }
+            let set = config::set_model(&self.data_dir, url, model, &[]);
+            set.map_err(|error| ApiError::Internal(format!("{}; {}", error.cause, error.next)))?;
+            self.reload().await?;
+        }
+        self.offer.close()?;
+        if answer.download {
+            self.offer.download(self.mind.clone().read_ahead());
+        }
+        self.offer().await
+    }
+
+    async fn server_models(&self) -> Result<Vec<ServerModel>, ApiError> {
+        Ok(offer::server_models().await)
     }
 
     async fn trial(&self) -> Result<ModelTrial, ApiError> {

@@ -52,6 +52,7 @@ mod messages;
 mod model;
 mod netns;
 mod newcomer;
+mod offer;
 mod ollama;
 mod oversize;
 mod plugins;

@@ -27,6 +27,8 @@ pub struct Known {
     /// Whether it was trained for tool calling.
     #[serde(skip)]
     pub calls_tools: bool,
+    /// Whether it was trained on many languages. The others know English.
+    pub multilingual: bool,
 }
 
 /// A file of a model.
@@ -109,8 +111,14 @@ const MPNET_TOKENIZER: Source = file(
     "b8be2c30ba5dd723a6d5ee26d013da103d5408d92ddcb23747622f9e48f1d842",
 );
 
+const MULTILINGUAL_TOKENIZER: Source = file(
+    "tokenizer.json",
+    9_081_518,
+    "2c3387be76557bd40970cec13153b3bbf80407865484b209e655e5e4729076b8",
+);
+
 /// The known models. Among those with the same use, the preferred one comes first.
-pub const CATALOGUE: [Known; 5] = [
+pub const CATALOGUE: [Known; 6] = [
     Known {
         name: "all-minilm-l6-v2",
         r#use: Use::Meaning,
@@ -120,6 +128,37 @@ pub const CATALOGUE: [Known; 5] = [
         files: MINILM,
         ready: MINILM,
         calls_tools: false,
+        multilingual: false,
+    },
+    Known {
+        name: "paraphrase-multilingual-minilm-l12-v2",
+        r#use: Use::Meaning,
+        about: "finds notes and tools in about 50 languages; 0.5 GB of memory",
+        licence: "Apache-2.0",
+        repository: "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2",
+        files: &[
+            MULTILINGUAL_TOKENIZER,
+            file(
+                "config.json",
+                645,
+                "6300193cb75e01cf80c96decef7187dfb33094d97cc1490b7ead6ff134476e4e",
+            ),
+            file(
+                "model.safetensors",
+                470_641_600,
+                "eaa086f0ffee582aeb45b36e34cdd1fe2d6de2bef61f8a559a1bbc9bd955917b",
+            ),
+        ],
+        ready: &[
+            MULTILINGUAL_TOKENIZER,
+            file(
+                "model.onnx",
+                119_181_728,
+                "ca04f753962d0f5c6132fe307819b4be746452180c41da235b86527803140ae5",
+            ),
+        ],
+        calls_tools: false,
+        multilingual: true,
     },
     Known {
         name: "all-mpnet-base-v2",
@@ -149,6 +188,7 @@ pub const CATALOGUE: [Known; 5] = [
             ),
         ],
         calls_tools: false,
+        multilingual: false,
     },
     Known {
         name: "smollm2-360m",
@@ -178,6 +218,7 @@ pub const CATALOGUE: [Known; 5] = [
             ),
         ],
         calls_tools: false,
+        multilingual: false,
     },
     Known {
         name: "smollm2-1.7b",
@@ -207,6 +248,7 @@ pub const CATALOGUE: [Known; 5] = [
             ),
         ],
         calls_tools: true,
+        multilingual: false,
     },
     Known {
         name: "smollm2-135m",
@@ -236,11 +278,14 @@ pub const CATALOGUE: [Known; 5] = [
             ),
         ],
         calls_tools: false,
+        multilingual: false,
     },
 ];
 
-/// The known model of this name.
+/// The known model of this name, in any case: the hub writes some with capitals.
 #[must_use]
 pub fn known(name: &str) -> Option<&'static Known> {
-    CATALOGUE.iter().find(|known| known.name == name)
+    CATALOGUE
+        .iter()
+        .find(|known| known.name.eq_ignore_ascii_case(name))
 }

@@ -36,6 +36,25 @@ pub struct Installed {
     pub shared: bool,
 }
 
+/// What has happened to the offer of a first model. Each step is an empty file of its own, so that the terminal
+/// and the web interface cannot overwrite each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OfferStep {
+    /// A terminal has shown it, and none shows it again.
+    Shown,
+    /// The user has said yes or no.
+    Answered,
+}
+
+impl OfferStep {
+    fn file(self) -> &'static str {
+        match self {
+            Self::Shown => "offer-shown",
+            Self::Answered => "offer-answered",
+        }
+    }
+}
+
 /// The folder of models.
 #[derive(Clone, Debug)]
 pub struct Files {
@@ -66,10 +85,14 @@ impl Files {
     }
 
     /// The model in use: the chosen one, else the first installed one in catalogue order, else any installed one.
+    /// A multilingual model for meaning also serves for notes, unless one was chosen for them.
     #[must_use]
     pub fn in_use(&self, wanted: Use) -> Option<Installed> {
         let mut chosen: Chosen = read(&self.folder.join(CHOSEN)).unwrap_or_default();
         let chosen = chosen.remove(&wanted).flatten();
+        if wanted == Use::Notes && chosen.is_none() && self.is_multilingual() {
+            return None;
+        }
         let mut fitting = self.installed();
         fitting.retain(|model| model.r#use == wanted);
         let rank = |model: &Installed| {
@@ -78,6 +101,31 @@ impl Files {
             (chosen.as_ref() != Some(&model.name), place.is_none(), place)
         };
         fitting.into_iter().min_by_key(rank)
+    }
+
+    /// Whether the model in use for [`Use::Meaning`] knows many languages.
+    pub(crate) fn is_multilingual(&self) -> bool {
+        let model = self.in_use(Use::Meaning);
+        let model = model.and_then(|model| known(&model.name));
+        model.is_some_and(|model| model.multilingual)
+    }
+
+    /// Whether the offer of a first model has reached `step`.
+    #[must_use]
+    pub fn offer_was(&self, step: OfferStep) -> bool {
+        self.folder.join(step.file()).exists()
+    }
+
+    /// Records durably that the offer of a first model has reached `step`.
+    ///
+    /// # Errors
+    /// [`ModelFault::File`].
+    pub fn record_offer(&self, step: OfferStep) -> Result<(), ModelFault> {
+        let path = self.folder.join(step.file());
+        let recorded = fs::create_dir_all(&self.folder)
+            .and_then(|()| fs::File::create(&path)?.sync_all())
+            .and_then(|()| fs::File::open(&self.folder)?.sync_all());
+        recorded.map_err(|error| ModelFault::file(&path, &error))
     }
 
     /// Selects `model` for its use from now on.
@@ -220,6 +268,24 @@ fn write(path: &Path, document: &impl Serialize) -> Result<(), ModelFault> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_multilingual_model_is_used_once_it_is_chosen_and_then_for_notes_too() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = Files::of(dir.path());
+        assert!(!files.is_multilingual());
+        let [_, multilingual, notes] = [
+            "all-minilm-l6-v2",
+            "paraphrase-multilingual-MiniLM-L12-v2",
+            "all-mpnet-base-v2",
+        ]
+        .map(|name| files.install(known(name).unwrap(), "here", false).unwrap());
+        assert!(!files.is_multilingual() && files.in_use(Use::Notes).is_some());
+        files.choose(&multilingual).unwrap();
+        assert!(files.is_multilingual() && files.in_use(Use::Notes).is_none());
+        files.choose(&notes).unwrap();
+        assert_eq!(files.in_use(Use::Notes), Some(notes));
+    }
 
     #[test]
     fn the_chosen_model_is_used_and_else_the_first_of_the_catalogue() {

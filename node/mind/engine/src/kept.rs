@@ -11,6 +11,8 @@ use crate::{error::ModelFault, meaning::Vector};
 /// A text's number, and the embeddings of its parts.
 pub type Meant = (u64, Vec<Vector>);
 
+/// The first bytes of the file. Its number is raised whenever the same text and model give other vectors.
+const VERSION: &[u8] = b"pagi vectors 2\n";
 /// Size in bytes of an entry's header: the text's number, the vector count, and the size of each vector.
 const HEAD: usize = 8 + 2 + 2;
 
@@ -20,7 +22,8 @@ pub struct Kept {
 }
 
 impl Kept {
-    /// Opens or creates the file and returns its entries. A truncated entry at the end is dropped.
+    /// Opens or creates the file and returns its entries. A truncated entry at the end is dropped, and so
+    /// is all of a file from another version.
     ///
     /// # Errors
     /// [`ModelFault::File`].
@@ -33,14 +36,18 @@ impl Kept {
             std::io::ErrorKind::NotFound => Ok(Vec::new()),
             _ => Err(failed(error)),
         })?;
-        let (mut rest, mut found) = (bytes.as_slice(), Vec::new());
+        let entries = bytes.strip_prefix(VERSION);
+        let (mut rest, mut found) = (entries.unwrap_or_default(), Vec::new());
         while let Some((entry, after)) = next(rest) {
             found.push(entry);
             rest = after;
         }
         let file = OpenOptions::new().create(true).append(true).open(path);
-        let file = file.map_err(failed)?;
-        if !rest.is_empty() {
+        let mut file = file.map_err(failed)?;
+        if entries.is_none() {
+            file.set_len(0).map_err(failed)?;
+            file.write_all(VERSION).map_err(failed)?;
+        } else if !rest.is_empty() {
             let whole = (bytes.len() - rest.len()) as u64;
             file.set_len(whole).map_err(failed)?;
         }
@@ -80,6 +87,20 @@ fn next(bytes: &[u8]) -> Option<(Meant, &[u8])> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn vectors_of_another_version_are_not_used() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("vectors");
+        let vectors = vec![Vector::new(&[1.0, 2.0])];
+        Kept::open(&path).unwrap().0.add(7, &vectors).unwrap();
+        // The first version had the same entries, and nothing before them.
+        fs::write(&path, &fs::read(&path).unwrap()[VERSION.len()..]).unwrap();
+        let (mut kept, found) = Kept::open(&path).unwrap();
+        assert!(found.is_empty());
+        kept.add(9, &vectors).unwrap();
+        assert_eq!(Kept::open(&path).unwrap().1, [(9, vectors)]);
+    }
 
     #[test]
     fn what_was_added_is_there_and_a_cut_end_is_dropped() {

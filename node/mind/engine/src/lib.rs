@@ -29,7 +29,7 @@ pub use catalogue::{CATALOGUE, Known, Source, known};
 pub use chat::{Completion, spaced};
 pub use error::{ModelFault, Use};
 pub use fetch::{Progress, hub};
-pub use files::{Files, Installed};
+pub use files::{Files, Installed, OfferStep};
 pub use index::{Found, TextIndex};
 pub use kept::{Kept, Meant};
 pub use kinds::{Kinds, Text};

@@ -1,8 +1,17 @@
 //! Text embeddings: texts with similar meanings have vectors that point in similar directions.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    iter::from_fn,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    thread,
+};
 
-use rten::{Model, NodeId, RunOptions, ThreadPool};
+use rten::{Model, ModelOptions, NodeId, RunOptions, ThreadPool};
 use rten_tensor::{AsView, Layout, NdTensor, NdTensorView};
 
 use crate::{error::ModelFault, tokens::Tokens};
@@ -11,10 +20,15 @@ use crate::{error::ModelFault, tokens::Tokens};
 pub(crate) const MOST_TOKENS: usize = 256;
 /// Approximate number of tokens per batch, when short texts are batched together.
 const AT_ONCE: usize = 512;
+/// Number of batches from which on all cores are used, also the one that otherwise stays free.
+const MANY_BATCHES: usize = 16;
 /// Number of tokens by which consecutive parts of a long text overlap.
 const OVERLAP: usize = 32;
 /// Maximum number of parts of a long text that are embedded.
 const MOST_PARTS: usize = 64;
+
+/// The index of a text, and the tokens of one of its parts.
+type Part = (usize, Vec<i32>);
 
 /// A text's normalised embedding, quantised to eight bits per component.
 #[derive(Clone, Debug, PartialEq)]
@@ -57,6 +71,14 @@ impl Vector {
         sum as f32 * self.scale * other.scale
     }
 
+    /// Its components. Their squares add up to 1, unless all are 0.
+    pub fn components(&self) -> impl Iterator<Item = f32> {
+        // Rounding has changed the length a little, so it is measured again.
+        let squares = self.steps.iter().map(|step| i64::from(*step).pow(2));
+        let scale = (squares.sum::<i64>().max(1) as f32).sqrt().recip();
+        self.steps.iter().map(move |step| f32::from(*step) * scale)
+    }
+
     /// The vector as bytes, for [`Vector::from_bytes`].
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
@@ -92,7 +114,10 @@ impl Meaning {
     /// [`ModelFault`].
     pub(crate) fn load(folder: &Path, threads: Arc<ThreadPool>) -> Result<Self, ModelFault> {
         let path = folder.join("model.onnx");
-        let model = Model::load_file(&path)
+        // Otherwise the weights are packed again for every batch, which takes longer than one short text does.
+        let model = ModelOptions::with_all_ops()
+            .prepack_weights(true)
+            .load_file(&path)
             .map_err(|error| ModelFault::damaged(&path, &error.to_string()))?;
         let inputs = ["input_ids", "attention_mask", "token_type_ids"];
         let output = model.output_ids().first().copied();
@@ -111,25 +136,63 @@ impl Meaning {
     /// [`ModelFault::Engine`].
     pub(crate) fn read(&self, texts: &[String]) -> Result<Vec<Vec<Vector>>, ModelFault> {
         // Parts of equal length are batched, which halves the time.
-        let mut parts: BTreeMap<usize, Vec<(usize, Vec<i32>)>> = BTreeMap::new();
+        let mut parts: BTreeMap<usize, Vec<Part>> = BTreeMap::new();
         for (at, text) in texts.iter().enumerate() {
             for part in self.parts(text)? {
                 parts.entry(part.len()).or_default().push((at, part));
             }
         }
+        let batches = parts
+            .iter()
+            .flat_map(|(length, parts)| parts.chunks((AT_ONCE / length).max(1)));
+        let batches: Vec<&[Part]> = batches.collect();
+        let embedded = match batches.len() {
+            ..MANY_BATCHES => self.run_each(batches.iter().copied(), &self.threads)?,
+            _ => self.run_on_all_cores(&batches)?,
+        };
         let mut vectors = vec![Vec::new(); texts.len()];
-        for (length, parts) in parts {
-            for some in parts.chunks((AT_ONCE / length).max(1)) {
-                let tokens = some.iter().flat_map(|(_, part)| part.iter().copied());
-                let read = self.run([some.len(), length], tokens.collect())?;
-                for ((at, _), vector) in some.iter().zip(read) {
-                    if let Some(vectors) = vectors.get_mut(*at) {
-                        vectors.push(vector);
-                    }
-                }
+        for (at, vector) in embedded {
+            if let Some(vectors) = vectors.get_mut(at) {
+                vectors.push(vector);
             }
         }
         Ok(vectors)
+    }
+
+    /// Gives each core whole batches, which scales better than dividing each of their small operations.
+    fn run_on_all_cores(&self, batches: &[&[Part]]) -> Result<Vec<(usize, Vector)>, ModelFault> {
+        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let next = AtomicUsize::new(0);
+        let work = || {
+            let take = || batches.get(next.fetch_add(1, Ordering::Relaxed)).copied();
+            self.run_each(from_fn(take), &Arc::new(ThreadPool::with_num_threads(1)))
+        };
+        thread::scope(|scope| {
+            // A thread that cannot be started leaves its share to the others.
+            let start = |_| thread::Builder::new().spawn_scoped(scope, work).ok();
+            let others: Vec<_> = (1..cores.min(batches.len())).filter_map(start).collect();
+            let mut embedded = work()?;
+            for other in others {
+                let ended = |_| ModelFault::engine("a thread ended; the log says why");
+                embedded.extend(other.join().map_err(ended)??);
+            }
+            Ok(embedded)
+        })
+    }
+
+    /// The vector of each part in `batches`, with the index of its text.
+    fn run_each<'a>(
+        &self,
+        batches: impl Iterator<Item = &'a [Part]>,
+        threads: &Arc<ThreadPool>,
+    ) -> Result<Vec<(usize, Vector)>, ModelFault> {
+        let mut embedded = Vec::new();
+        for batch in batches {
+            let tokens: Vec<i32> = batch.iter().flat_map(|(_, part)| part).copied().collect();
+            let vectors = self.run([batch.len(), tokens.len() / batch.len()], tokens, threads)?;
+            embedded.extend(batch.iter().map(|(at, _)| *at).zip(vectors));
+        }
+        Ok(embedded)
     }
 
     /// The tokens of a text, in parts that the model can read.
@@ -138,9 +201,6 @@ impl Meaning {
         let [begin, inner @ .., end] = tokens.as_slice() else {
             return Ok(Vec::new());
         };
-        // The tokenizer library adds BERT's start and end tokens for every model, but MPNet has its own.
-        let mark = |name: &str, usual: &u32| self.tokens.control(name).unwrap_or(*usual);
-        let (begin, end) = (&mark("<s>", begin), &mark("</s>", end));
         let room = MOST_TOKENS - 2;
         let mut parts = Vec::new();
         let mut from = 0;
@@ -158,12 +218,17 @@ impl Meaning {
     }
 
     /// Embeds a batch of equally long texts. Each embedding is the mean of the model's outputs for its tokens.
-    fn run(&self, shape: [usize; 2], tokens: Vec<i32>) -> Result<Vec<Vector>, ModelFault> {
+    fn run(
+        &self,
+        shape: [usize; 2],
+        tokens: Vec<i32>,
+        threads: &Arc<ThreadPool>,
+    ) -> Result<Vec<Vector>, ModelFault> {
         let filled = |value| NdTensor::full(shape, value);
         let values = [NdTensor::from_data(shape, tokens), filled(1), filled(0)];
         let inputs = self.inputs.iter().zip(values);
         let inputs = inputs.filter_map(|(input, value)| Some(((*input)?, value.into())));
-        let options = RunOptions::default().with_thread_pool(Some(self.threads.clone()));
+        let options = RunOptions::default().with_thread_pool(Some(threads.clone()));
         let run = self
             .model
             .run(inputs.collect(), &[self.output], Some(options));
@@ -201,6 +266,14 @@ mod tests {
         assert!(one.likeness(&Vector::new(&[0.0, 0.0, 2.0])).abs() < 0.01);
         assert!(one.likeness(&Vector::new(&[-3.0, -4.0, 0.0])) < -0.99);
         assert_eq!(one.likeness(&Vector::new(&[0.0; 3])), 0.0);
+    }
+
+    #[test]
+    fn components_have_unit_length() {
+        let components: Vec<f32> = Vector::new(&[3.0, -4.0]).components().collect();
+        assert!((components[0] - 0.6).abs() < 0.01 && (components[1] + 0.8).abs() < 0.01);
+        assert!((components[0].hypot(components[1]) - 1.0).abs() < 1e-6);
+        assert!(Vector::new(&[0.0; 2]).components().eq([0.0; 2]));
     }
 
     #[test]

@@ -84,7 +84,14 @@ impl Models {
         Some(self.inner.files.in_use(wanted)?.name)
     }
 
-    /// The vectors of each of `texts`: one, or several for a long text.
+    /// Whether the model in use for [`Use::Meaning`] knows many languages; false if there is none.
+    #[must_use]
+    pub fn is_multilingual(&self) -> bool {
+        self.inner.files.is_multilingual()
+    }
+
+    /// The vectors of each of `texts`: one, or several for a long text. Many texts in one call are much faster
+    /// than one at a time; other calls wait meanwhile.
     ///
     /// # Errors
     /// [`ModelFault::NotInstalled`] where there is no model for it, and those of the engine.

@@ -6,7 +6,7 @@ use rten::ThreadPool;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    Completion, End, Language, ModelFault,
+    Completion, End, Language, ModelFault, Models,
     convert::convert,
     files::Files,
     talk::{Saying, Who},
@@ -14,6 +14,7 @@ use crate::{
 
 const WIDTH: usize = 64;
 const INNER: usize = 128;
+const MULTILINGUAL: &str = "paraphrase-multilingual-minilm-l12-v2";
 const CONTROLS: [&str; 3] = ["<|endoftext|>", "<|im_start|>", "<|im_end|>"];
 
 /// Writes the files of a model as a hub has them.
@@ -33,9 +34,12 @@ fn write_model(folder: &Path) {
         vocabulary.insert(token, json!(number));
     }
     let controls = CONTROLS.iter().enumerate();
-    let controls = controls.map(|(id, content)| json!({"id": id, "content": content}));
+    let controls = controls.map(|(id, content)| {
+        json!({"id": id, "content": content, "special": true,
+        "single_word": false, "lstrip": false, "rstrip": false, "normalized": false})
+    });
     let tokenizer = json!({"added_tokens": controls.collect::<Value>(), "normalizer": null,
-        "pre_tokenizer": {"type": "ByteLevel", "use_regex": true},
+        "pre_tokenizer": {"type": "ByteLevel", "add_prefix_space": false, "trim_offsets": true},
         "model": {"type": "BPE", "vocab": vocabulary, "merges": []}});
     fs::write(folder.join("tokenizer.json"), tokenizer.to_string()).unwrap();
 
@@ -58,6 +62,10 @@ fn write_model(folder: &Path) {
             shapes.insert(format!("model.layers.{layer}.{name}.weight"), shape);
         }
     }
+    write_weights(folder, shapes);
+}
+
+fn write_weights(folder: &Path, shapes: BTreeMap<String, Vec<usize>>) {
     let (mut header, mut data, mut seed) = (Map::new(), Vec::new(), 1_u32);
     for (name, shape) in shapes {
         let from = data.len();
@@ -75,6 +83,62 @@ fn write_model(folder: &Path) {
     file.extend(header.into_bytes());
     file.extend(data);
     fs::write(folder.join("model.safetensors"), file).unwrap();
+}
+
+/// A data directory with a tiny BERT under the name of the catalogue's multilingual model.
+fn embedding_model() -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let (files, known) = (Files::of(dir.path()), crate::known(MULTILINGUAL).unwrap());
+    let folder = files.gathering(known.name).unwrap();
+    let config = json!({"model_type": "bert", "hidden_size": WIDTH, "num_attention_heads": 4,
+        "num_hidden_layers": 1, "layer_norm_eps": 1e-12});
+    fs::write(folder.join("config.json"), config.to_string()).unwrap();
+    let tokenizer = crate::tokens::tests::word_pieces().to_string();
+    fs::write(folder.join("tokenizer.json"), tokenizer).unwrap();
+    let mut shapes = BTreeMap::new();
+    for (name, shape) in [
+        ("embeddings.word_embeddings", vec![10, WIDTH]),
+        ("embeddings.position_embeddings", vec![512, WIDTH]),
+        ("embeddings.token_type_embeddings", vec![2, WIDTH]),
+        ("embeddings.LayerNorm", vec![WIDTH]),
+        ("encoder.layer.0.attention.self.query", vec![WIDTH, WIDTH]),
+        ("encoder.layer.0.attention.self.key", vec![WIDTH, WIDTH]),
+        ("encoder.layer.0.attention.self.value", vec![WIDTH, WIDTH]),
+        ("encoder.layer.0.attention.output.dense", vec![WIDTH, WIDTH]),
+        ("encoder.layer.0.attention.output.LayerNorm", vec![WIDTH]),
+        ("encoder.layer.0.intermediate.dense", vec![INNER, WIDTH]),
+        ("encoder.layer.0.output.dense", vec![WIDTH, INNER]),
+        ("encoder.layer.0.output.LayerNorm", vec![WIDTH]),
+    ] {
+        shapes.insert(format!("{name}.bias"), vec![shape[0]]);
+        shapes.insert(format!("{name}.weight"), shape);
+    }
+    write_weights(&folder, shapes);
+    files.finish(known, "here", &mut |_| {}).unwrap();
+    dir
+}
+
+#[tokio::test]
+async fn each_of_many_texts_gets_the_vector_that_it_has_alone() {
+    let dir = embedding_model();
+    let models = Models::open(dir.path());
+    assert!(models.is_multilingual());
+    let kinds = ["天气", "cafe ?", "Grüße a a", ""].map(str::to_owned);
+    let mut alone = Vec::new();
+    for text in kinds.clone() {
+        alone.push(models.meaning(vec![text]).await.unwrap()[0][0].clone());
+    }
+    // Enough for all cores to be used.
+    let texts = kinds.iter().cycle().take(3000).cloned();
+    let many = models.meaning(texts.collect()).await.unwrap();
+    assert_eq!(many.len(), 3000);
+    for (at, vectors) in many.iter().enumerate() {
+        let likeness = |kind: &usize| vectors[0].likeness(&alone[*kind]);
+        let nearest = (0..kinds.len()).max_by(|a, b| likeness(a).total_cmp(&likeness(b)));
+        assert_eq!(nearest, Some(at % kinds.len()));
+    }
+    let long = models.meaning(vec!["a ".repeat(600)]).await.unwrap();
+    assert_eq!(long[0].len(), 3);
 }
 
 fn language() -> (tempfile::TempDir, Language) {

@@ -1,7 +1,7 @@
 //! Language models, of this node and of its peers.
 
 use axum::{Json, extract::State};
-use pagi_api::models::{ModelTrial, ModelsView};
+use pagi_api::models::{ModelOffer, ModelTrial, ModelsView, OfferAnswer, ServerModel};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -10,7 +10,7 @@ use super::{
     content::{BYTES, bytes},
 };
 use crate::{
-    extract::{Params, Segment},
+    extract::{JsonObject, Params, Segment},
     failure::Failure,
     rights::READ,
 };
@@ -26,6 +26,17 @@ pub(super) fn routes() -> Vec<Route> {
         Route::post("/models/reload", reload)
             .about(TAG, "Read [inference] of config.toml again")
             .gives::<ModelsView>(),
+        Route::get("/models/offer", offer)
+            .about(TAG, "The offer of a first model, and how far its download is")
+            .gives::<ModelOffer>(),
+        Route::post("/models/offer", answer_offer)
+            .about(TAG, "Answer the offer of a first model")
+            .detail("It is never made again. A download goes on in the background; answer again to repeat one that failed.")
+            .takes::<OfferAnswer>(r#"{"download":false}"#)
+            .gives::<ModelOffer>(),
+        Route::get("/models/servers", server_models)
+            .about(TAG, "The models of the servers on the node's machine")
+            .gives::<Vec<ServerModel>>(),
         Route::post("/models/test", trial)
             .about(TAG, "Let the language model make one tool call")
             .gives::<ModelTrial>(),
@@ -54,6 +65,21 @@ async fn view(State(api): State<Api>) -> Result<Json<ModelsView>, Failure> {
 
 async fn reload(State(api): State<Api>) -> Result<Json<ModelsView>, Failure> {
     Ok(Json(api.node.models().reload().await?))
+}
+
+async fn offer(State(api): State<Api>) -> Result<Json<ModelOffer>, Failure> {
+    Ok(Json(api.node.models().offer().await?))
+}
+
+async fn answer_offer(
+    State(api): State<Api>,
+    JsonObject(answer): JsonObject<OfferAnswer>,
+) -> Result<Json<ModelOffer>, Failure> {
+    Ok(Json(api.node.models().answer_offer(answer).await?))
+}
+
+async fn server_models(State(api): State<Api>) -> Result<Json<Vec<ServerModel>>, Failure> {
+    Ok(Json(api.node.models().server_models().await?))
 }
 
 async fn trial(State(api): State<Api>) -> Result<Json<ModelTrial>, Failure> {

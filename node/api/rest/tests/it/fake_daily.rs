@@ -79,6 +79,15 @@ impl NodeModels for FakeNode {
     async fn reload(&self) -> Result<ModelsView, ApiError> {
         Ok(Default::default())
     }
+    async fn offer(&self) -> Result<ModelOffer, ApiError> {
+        Ok(Default::default())
+    }
+    async fn answer_offer(&self, _: OfferAnswer) -> Result<ModelOffer, ApiError> {
+        Ok(Default::default())
+    }
+    async fn server_models(&self) -> Result<Vec<ServerModel>, ApiError> {
+        Ok(Default::default())
+    }
     async fn trial(&self) -> Result<ModelTrial, ApiError> {
         Ok(Default::default())
     }

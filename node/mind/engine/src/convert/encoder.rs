@@ -1,4 +1,5 @@
-//! MPNet, an encoder for text embeddings (Song et al. 2020, arXiv:2004.09297).
+//! Encoders for text embeddings: BERT (Devlin et al. 2018, arXiv:1810.04805) and MPNet (Song et al. 2020,
+//! arXiv:2004.09297).
 
 use rten_onnx::onnx::DataType;
 use serde::Deserialize;
@@ -10,10 +11,41 @@ use super::{
 };
 use crate::{error::ModelFault, meaning::MOST_TOKENS};
 
-/// The position index of the first token. Lower indices are reserved for padding.
-const FIRST_POSITION: usize = 2;
+/// Largest size of a weight in steps. With 127, the sums of processors without VNNI would overflow.
+const MAX_STEP: f32 = 64.0;
 /// The smallest token distance in each relative-position bucket. Each direction has these 16 buckets.
 const DISTANCES: [usize; 16] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 12, 16, 23, 32, 46, 64, 91];
+
+/// The architecture of an encoder.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Family {
+    Bert,
+    MpNet,
+}
+
+impl Family {
+    /// The position index of the first token. Lower indices are reserved for padding.
+    fn first_position(self) -> usize {
+        match self {
+            Self::Bert => 0,
+            Self::MpNet => 2,
+        }
+    }
+
+    /// The names of the attention's weights in a layer: query, key, value, output and normalisation.
+    fn attention(self) -> [&'static str; 5] {
+        match self {
+            Self::Bert => [
+                "self.query",
+                "self.key",
+                "self.value",
+                "output.dense",
+                "output.LayerNorm",
+            ],
+            Self::MpNet => ["attn.q", "attn.k", "attn.v", "attn.o", "LayerNorm"],
+        }
+    }
+}
 
 /// The model's settings from `config.json`.
 #[derive(Deserialize)]
@@ -26,13 +58,20 @@ pub(super) struct Config {
 
 /// The graph: `[texts, tokens]` in, `[texts, tokens, width]` out.
 pub(super) fn build(
+    family: Family,
     config: &Config,
     parts: Builder,
     progress: &mut dyn FnMut(f32),
 ) -> Result<Graph, ModelFault> {
-    let mut encoder = Encoder { config, parts };
+    let mut encoder = Encoder {
+        family,
+        config,
+        parts,
+    };
     let mut hidden = encoder.embedding()?;
-    encoder.distance_bias()?;
+    if family == Family::MpNet {
+        encoder.distance_bias()?;
+    }
     for layer in 0..config.num_hidden_layers {
         hidden = encoder.layer(&format!("encoder.layer.{layer}"), &hidden)?;
         progress((layer + 1) as f32 / (config.num_hidden_layers + 1) as f32);
@@ -43,6 +82,7 @@ pub(super) fn build(
 }
 
 struct Encoder<'a> {
+    family: Family,
     config: &'a Config,
     parts: Builder,
 }
@@ -87,12 +127,23 @@ impl Encoder<'_> {
             .parts
             .weights
             .read("embeddings.position_embeddings.weight")?;
-        let used = FIRST_POSITION * width..(FIRST_POSITION + MOST_TOKENS) * width;
-        let used = table.data.get(used);
+        let first = self.family.first_position();
+        let used = table.data.get(first * width..(first + MOST_TOKENS) * width);
         let used = used.ok_or_else(|| ModelFault::engine("the model knows too few positions"))?;
+        let mut used = used.to_vec();
+        if self.family == Family::Bert {
+            // Every token is of the first type, so that type's embedding is added here once.
+            let types = self
+                .parts
+                .weights
+                .read("embeddings.token_type_embeddings.weight")?;
+            for (value, of_type) in used.iter_mut().zip(types.data.iter().take(width).cycle()) {
+                *value += of_type;
+            }
+        }
         self.parts
             .graph
-            .floats("all_positions", &[MOST_TOKENS, width], used);
+            .floats("all_positions", &[MOST_TOKENS, width], &used);
         let positions = self.cut("positions", "all_positions", "axis0");
         self.normal("embeddings.LayerNorm", [&words, &positions])
     }
@@ -134,19 +185,25 @@ impl Encoder<'_> {
 
     fn layer(&mut self, layer: &str, hidden: &str) -> Result<String, ModelFault> {
         let own = |name: &str| format!("{layer}.{name}");
-        let query = self.heads(&own("attention.attn.q"), hidden, &[0, 2, 1, 3])?;
-        let key = self.heads(&own("attention.attn.k"), hidden, &[0, 2, 3, 1])?;
-        let value = self.heads(&own("attention.attn.v"), hidden, &[0, 2, 1, 3])?;
+        let names = self.family.attention();
+        let [query, key, value, output, normal] =
+            names.map(|name| own(&format!("attention.{name}")));
+        let query = self.heads(&query, hidden, &[0, 2, 1, 3])?;
+        let key = self.heads(&key, hidden, &[0, 2, 3, 1])?;
+        let value = self.heads(&value, hidden, &[0, 2, 1, 3])?;
         let scores = self.node(&own("scores"), "MatMul", &[&query, &key], &[]);
         let scaled = self.node(&own("scaled"), "Mul", &[&scores, "attention_scale"], &[]);
-        let biased = self.node(&own("biased"), "Add", &[&scaled, "bias"], &[]);
+        let biased = match self.family {
+            Family::Bert => scaled,
+            Family::MpNet => self.node(&own("biased"), "Add", &[&scaled, "bias"], &[]),
+        };
         let shares = self.node(&own("shares"), "Softmax", &[&biased], &[]);
         let mixed = self.node(&own("mixed"), "MatMul", &[&shares, &value], &[]);
         let order = [("perm", Attribute::Ints(&[0, 2, 1, 3]))];
         let by_token = self.node(&own("by_token"), "Transpose", &[&mixed], &order);
         let joined = self.node(&own("joined"), "Reshape", &[&by_token, "heads_joined"], &[]);
-        let attended = self.linear(&own("attention.attn.o"), &joined)?;
-        let hidden = self.normal(&own("attention.LayerNorm"), [hidden, &attended])?;
+        let attended = self.linear(&output, &joined)?;
+        let hidden = self.normal(&normal, [hidden, &attended])?;
 
         let wide = self.linear(&own("intermediate.dense"), &hidden)?;
         let active = self.node(&own("active"), "Gelu", &[&wide], &[]);
@@ -173,9 +230,53 @@ impl Encoder<'_> {
     }
 
     fn linear(&mut self, name: &str, input: &str) -> Result<String, ModelFault> {
-        let product = self.parts.joined(name, input, &[name.to_owned()])?;
+        let product = match self.family {
+            Family::Bert => self.integer_product(name, input)?,
+            Family::MpNet => self.parts.joined(name, input, &[name.to_owned()])?,
+        };
         let bias = self.parts.whole(&format!("{name}.bias"))?;
         Ok(self.node(&format!("{name}.sum"), "Add", &[&product, &bias], &[]))
+    }
+
+    /// Multiplies `input` by a matrix of bytes with one scale per output. This is faster for batches than 4-bit
+    /// blocks, and more exact.
+    fn integer_product(&mut self, name: &str, input: &str) -> Result<String, ModelFault> {
+        let own = |part: &str| format!("{name}.{part}");
+        let matrix = self.parts.weights.read(&own("weight"))?;
+        let (outputs, inputs) = self.parts.matrix(name, &matrix)?;
+        let rows = matrix.data.chunks_exact(inputs.max(1));
+        let largest = |row: &[f32]| {
+            row.iter()
+                .fold(f32::MIN_POSITIVE, |most, one| most.max(one.abs()))
+        };
+        let scales: Vec<f32> = rows.clone().map(|row| largest(row) / MAX_STEP).collect();
+        let mut steps = Vec::with_capacity(matrix.data.len());
+        for at in 0..inputs {
+            let column = rows.clone().zip(&scales);
+            steps.extend(column.map(|(row, scale)| ((row[at] / scale).round() as i8) as u8));
+        }
+        let [weights, weight_scales, bytes, step, zero] =
+            ["steps", "scales", "input", "input.scale", "input.zero"].map(own);
+        let graph = &mut self.parts.graph;
+        graph.raw(&weights, DataType::INT8, &[inputs, outputs], steps);
+        graph.floats(&weight_scales, &[outputs], &scales);
+        graph.node(
+            &bytes,
+            ("", "DynamicQuantizeLinear"),
+            &[input],
+            &[&step, &zero],
+            &[],
+        );
+        let whole = self.node(
+            &own("whole"),
+            "MatMulInteger",
+            &[&bytes, &weights, &zero],
+            &[],
+        );
+        let float = [("to", Attribute::Int(i64::from(DataType::FLOAT.0)))];
+        let floats = self.node(&own("floats"), "Cast", &[&whole], &float);
+        let scale = self.node(&own("scale"), "Mul", &[&step, &weight_scales], &[]);
+        Ok(self.node(name, "Mul", &[&floats, &scale], &[]))
     }
 
     /// The normalised sum of two values.

@@ -1,6 +1,6 @@
 //! Converts a model from the model hub's format (`config.json` and `model.safetensors`) to this engine's.
 //!
-//! The result is an ONNX graph with 4-bit matrices. It has the same bytes on every machine, so that nodes can
+//! The result is an ONNX graph with quantised matrices. It has the same bytes on every machine, so that nodes can
 //! download it from each other and verify it against the catalogue.
 
 mod blocks;
@@ -20,6 +20,7 @@ pub(crate) use self::{
     graph::described,
 };
 use self::{
+    encoder::Family,
     graph::{Attribute, Graph},
     weights::{Tensor, Weights},
 };
@@ -49,7 +50,8 @@ pub(crate) fn convert(
     };
     let graph = match (kind.model_type.as_str(), kind.rope_scaling) {
         ("llama" | "qwen2", None) => decoder::build(config(&path)?, open()?, progress)?,
-        ("mpnet", _) => encoder::build(&config(&path)?, open()?, progress)?,
+        ("bert", _) => encoder::build(Family::Bert, &config(&path)?, open()?, progress)?,
+        ("mpnet", _) => encoder::build(Family::MpNet, &config(&path)?, open()?, progress)?,
         (other, _) => {
             let reason = format!("models of the kind `{other}` are not read");
             return Err(ModelFault::damaged(&path, &reason));
