@@ -29,7 +29,7 @@ for part in pagi-identity pagi-permission; do
 done
 without pagi-twin libp2p wasmtime axum pagi-mail
 without pagi-hive libp2p wasmtime axum
-for room in pagi-a2a pagi-pinning pagi-work pagi-lending pagi-schedule pagi-update pagi-mcp-server pagi-trust pagi-replication; do
+for room in pagi-memory pagi-a2a pagi-pinning pagi-work pagi-lending pagi-schedule pagi-update pagi-mcp-server pagi-trust pagi-replication; do
     without "$room" libp2p wasmtime axum pagi-twin pagi-hive pagi-swarm pagi-plugin-host
 done
 without pagi-membership wasmtime axum pagi-twin pagi-hive pagi-plugin-host

@@ -1,7 +1,7 @@
 //! `pagi memory`.
 
 use clap::{Subcommand, ValueEnum};
-use pagi_api::twins::{AppendMemory, Memory};
+use pagi_api::twins::{AppendMemory, EntryKind, Memory};
 use time::OffsetDateTime;
 
 use super::{CliError, Context, select::TwinArg};
@@ -13,7 +13,7 @@ use crate::{
 /// `pagi memory …`.
 #[derive(Debug, Subcommand)]
 pub enum MemoryCommand {
-    /// Let a twin remember something
+    /// Give a twin a note to remember
     Add {
         /// Who said it
         #[arg(long, value_enum, default_value_t = Role::User)]
@@ -24,7 +24,7 @@ pub enum MemoryCommand {
         #[command(flatten)]
         twin: TwinArg,
     },
-    /// List what a twin remembers, the newest last
+    /// List a twin's notes and conversation, the newest last
     List {
         /// At most so many entries
         #[arg(long, value_name = "N", default_value_t = 50)]
@@ -32,7 +32,7 @@ pub enum MemoryCommand {
         #[command(flatten)]
         twin: TwinArg,
     },
-    /// Search what a twin remembers, the best match first
+    /// Search a twin's notes, and then your earlier goals
     Search {
         /// What to look for
         #[arg(required = true)]
@@ -112,16 +112,28 @@ fn list(ctx: &Context, entries: &[Memory], none: &str) -> String {
     }
     let now = OffsetDateTime::now_utc();
     let scored = entries.iter().any(|entry| entry.score.is_some());
-    let mut table = Table::new(&["SEQ", if scored { "SCORE" } else { "WHEN" }, "ROLE", "TEXT"]);
+    let mut table = Table::new(&[
+        "SEQ",
+        if scored { "SCORE" } else { "WHEN" },
+        "KIND",
+        "ROLE",
+        "TEXT",
+    ]);
     for entry in entries {
         let second = match entry.score {
             Some(score) => format!("{score:.2}"),
             None if scored => String::new(),
             None => render::ago(&entry.ts, now),
         };
+        let kind = match entry.kind {
+            EntryKind::Note => "note",
+            EntryKind::Goal => "goal",
+            EntryKind::Answer => "answer",
+        };
         table.row([
             entry.seq.to_string(),
             second,
+            kind.to_owned(),
             entry.role.clone(),
             entry.content.clone(),
         ]);

@@ -101,6 +101,7 @@ fn apply_op(
             outcome.events.push(seq);
         }
         PreparedOp::Audit { bytes } => outcome.audits.push(append(txn, AUDIT, bytes)?),
+        PreparedOp::Replace { log, seq, bytes } => replace(txn, *log, *seq, bytes)?,
         PreparedOp::Artifact { cid, bytes, block } => {
             txn.open_table(ARTIFACTS.definition())?
                 .insert(cid.as_str(), bytes.as_slice())?;
@@ -189,6 +190,15 @@ fn append(txn: &WriteTransaction, log: BySeq, bytes: &[u8]) -> Result<u64, Store
     let seq = next(last).ok_or_else(|| log.corrupt(u64::MAX, "no numbers are left"))?;
     table.insert(seq, bytes)?;
     Ok(seq)
+}
+
+/// Overwrites a record of a log, unless it was evicted.
+fn replace(txn: &WriteTransaction, log: BySeq, seq: u64, bytes: &[u8]) -> Result<(), StoreError> {
+    let mut table = txn.open_table(log.definition())?;
+    if table.remove(seq)?.is_some() {
+        table.insert(seq, bytes)?;
+    }
+    Ok(())
 }
 
 fn next(last: Option<u64>) -> Option<u64> {

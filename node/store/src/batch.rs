@@ -12,8 +12,8 @@ use crate::{
     error::StoreError,
     messages::{InboxMessage, MessageFate, OutboxMessage},
     model::{
-        ArtifactRecord, AuditRecord, EmotionRecord, MemoryEntry, MemoryKind, Role, ToolRecord,
-        TwinRecord,
+        ArtifactRecord, AuditRecord, EmotionRecord, LoggedEvent, MemoryEntry, MemoryKind, Role,
+        ToolRecord, TwinRecord,
     },
     synced::LogOp,
 };
@@ -258,6 +258,16 @@ impl Batch {
     /// Appends to the audit log. The record's `seq` is ignored.
     pub fn audit(self, record: AuditRecord) -> Self {
         self.with(Op::Audit(record))
+    }
+
+    /// Overwrites a logged event, if the log still has it. Subscribers are not notified.
+    pub fn replace_event(self, logged: LoggedEvent) -> Self {
+        self.with(Op::ReplaceEvent(logged))
+    }
+
+    /// Overwrites the audit record with the same `seq`, if the log still has it.
+    pub fn replace_audit(self, record: AuditRecord) -> Self {
+        self.with(Op::ReplaceAudit(record))
     }
 
     /// Puts an artifact under its `cid`, replacing what was there.

@@ -109,14 +109,14 @@ impl FromStr for Role {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MemoryKind {
-    /// It was added to be remembered, under any role.
+    /// A note: it was added to be remembered, under any role.
     #[default]
     Added,
     /// The user gave it as a goal.
     Goal,
     /// The twin's answer to a goal.
     Answer,
-    /// An answer that only repeats notes or refuses, so a search need not find it.
+    /// An answer that only repeats notes or refuses.
     Echo,
 }
 

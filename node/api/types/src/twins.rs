@@ -65,6 +65,21 @@ pub struct AppendMemory {
     pub content: String,
 }
 
+/// What a memory entry is.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum EntryKind {
+    /// A fact that was added to be remembered. Only notes answer questions.
+    #[default]
+    Note,
+    /// An earlier goal of the user.
+    Goal,
+    /// The twin's answer to a goal.
+    Answer,
+}
+
 /// One working-memory entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Memory {
@@ -74,6 +89,9 @@ pub struct Memory {
     pub id: String,
     /// The twin.
     pub twin_id: String,
+    /// A note, or a part of the conversation.
+    #[serde(default)]
+    pub kind: EntryKind,
     /// `user`, `assistant` or `system`.
     pub role: String,
     /// The text.

@@ -119,13 +119,17 @@ impl Node for PagiNode {
 
     async fn append_memory(&self, twin_id: &str, entry: AppendMemory) -> Result<Memory, ApiError> {
         self.mind
-            .append_memory(twin_id, entry)
+            .memory()
+            .append(twin_id, entry)
             .await
             .map_err(ApiError::from)
     }
 
     async fn memories(&self, twin_id: &str, limit: Option<usize>) -> Result<Vec<Memory>, ApiError> {
-        self.mind.memories(twin_id, limit).map_err(ApiError::from)
+        self.mind
+            .memory()
+            .list(twin_id, limit)
+            .map_err(ApiError::from)
     }
 
     async fn search_memory(
@@ -135,7 +139,8 @@ impl Node for PagiNode {
         limit: usize,
     ) -> Result<Vec<Memory>, ApiError> {
         self.mind
-            .search_memory(twin_id, query, limit)
+            .memory()
+            .search(twin_id, query, limit)
             .await
             .map_err(ApiError::from)
     }

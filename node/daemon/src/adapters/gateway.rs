@@ -19,12 +19,13 @@ use serde_json::Value;
 use super::{content::ContentNode, node_tools::failed};
 
 /// The node's tools whose results contain no third-party text.
-const OWN_RESULTS: [&str; 7] = [
+const OWN_RESULTS: [&str; 8] = [
     "calculator",
     "clock",
     "system_monitor",
     "remember",
     "recall",
+    "forget",
     "write_file",
     "did_sign_artifact",
 ];
@@ -118,7 +119,7 @@ impl Tools for Gateway {
             RUN_SCRIPT | super::updates::APPLY => Risk::RunsCode,
             name if self.host().publishes(name) => Risk::Publishes,
             "fetch_url" => Risk::Browses,
-            "remember" => Risk::Remembers,
+            "remember" | "forget" => Risk::Remembers,
             _ if !tool.read_only => Risk::Acts,
             name if self.sends_out(name) => Risk::Queries,
             _ => Risk::Reads,

@@ -16,6 +16,7 @@ mod gateway;
 mod inbound;
 mod last_seen;
 mod mail;
+mod memory_tools;
 mod models;
 mod network;
 mod node_tools;

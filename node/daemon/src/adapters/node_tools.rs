@@ -1,12 +1,9 @@
-//! The native tools that expose other components of the node: memory, identity, swarm and hive.
+//! The native tools that expose other components of the node: identity, swarm and hive.
 
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use pagi_api::{
-    now_ms,
-    twins::{AppendMemory, Twin},
-};
+use pagi_api::{now_ms, twins::Twin};
 use pagi_hive::{Hive, git::Bridge};
 use pagi_macros::dyn_async;
 use pagi_messages::{Did, SigningIdentity, Verified, to_dag_cbor};
@@ -73,8 +70,6 @@ pub fn register(
     git: Option<&Bridge>,
 ) -> Result<(), ToolError> {
     let tools = [
-        remember(mind.clone()),
-        recall(mind.clone()),
         did_sign_artifact(mind.clone()),
         did_verify_artifact(),
         list_known_twins(mind.clone(), hive.clone()),
@@ -84,6 +79,7 @@ pub fn register(
     ];
     for tool in tools
         .into_iter()
+        .chain(super::memory_tools::tools(mind))
         .chain(trust::tools(mind, mail, board))
         .chain(super::updates::tools(&board.updater))
         .chain(swarm_tools::tools(market, files))
@@ -145,76 +141,6 @@ pub(super) fn twin_or_default(
     }
     let twin = Twin::default_of(mind.twins().map_err(failed)?).map(|twin| twin.twin_id);
     twin.ok_or_else(|| failed("there is no twin yet: run `pagi twin create`"))
-}
-
-fn remember(mind: Mind) -> Native {
-    #[derive(Deserialize)]
-    struct In {
-        twin_id: Option<String>,
-        content: String,
-    }
-    native(
-        "remember",
-        "Remembers a text: keeps it as a note of the twin for later",
-        json!({"type": "object", "required": ["content"], "properties": {
-            "content": {"type": "string", "minLength": 1, "description": "the text to keep"},
-            "twin_id": {"type": "string"}}}),
-        WRITES,
-        move |caller, parameters| {
-            let mind = mind.clone();
-            async move {
-                let input: In = read(parameters)?;
-                let twin_id = twin_or_default(&mind, &caller, input.twin_id)?;
-                let entry = AppendMemory {
-                    role: "user".into(),
-                    content: input.content,
-                };
-                let kept = mind.append_memory(&twin_id, entry).await.map_err(failed)?;
-                Ok(json!({"text": format!("Noted: {}", kept.content), "id": kept.id}))
-            }
-        },
-    )
-}
-
-fn recall(mind: Mind) -> Native {
-    #[derive(Deserialize)]
-    struct In {
-        twin_id: Option<String>,
-        query: String,
-        #[serde(default = "five")]
-        limit: usize,
-    }
-    fn five() -> usize {
-        5
-    }
-    native(
-        "recall",
-        "Recalls what the twin remembers: searches its notes",
-        json!({"type": "object", "required": ["query"], "properties": {
-            "query": {"type": "string", "minLength": 1, "description": "what to look for"},
-            "limit": {"type": "integer", "minimum": 1, "maximum": 50},
-            "twin_id": {"type": "string"}}}),
-        READS,
-        move |caller, parameters| {
-            let mind = mind.clone();
-            async move {
-                let input: In = read(parameters)?;
-                let twin_id = twin_or_default(&mind, &caller, input.twin_id)?;
-                let found = mind
-                    .recall(&twin_id, &input.query, input.limit)
-                    .await
-                    .map_err(failed)?;
-                let found: Vec<Value> = found
-                    .into_iter()
-                    .map(|entry| {
-                        json!({"content": entry.content, "role": entry.role, "ts": entry.ts,
-                               "score": entry.score})
-                    })
-                    .collect();
-                Ok(json!({"memories": found}))
-            }
-        },
-    )
 }
 
 /// The bytes an artifact's signature covers: a domain, then its DAG-CBOR.

@@ -158,6 +158,7 @@ every_command_runs! {
     guide_chat: "docs/guide/chat.md",
     guide_credentials: "docs/guide/credentials.md",
     guide_files: "docs/guide/files.md",
+    guide_memory: "docs/guide/memory.md",
     guide_messages: "docs/guide/messages.md",
     guide_models: "docs/guide/models.md",
     guide_playbook: "docs/guide/playbook.md",

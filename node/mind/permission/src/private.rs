@@ -1,10 +1,16 @@
 //! What the event log and the audit log show of a tool call. Private messages are in the inbox and
-//! the outbox alone; a log says that one was sent or read, and not what it says.
+//! the outbox alone, and notes in the memory; a log says that one was written or read, and not what it says.
 
 use serde_json::{Map, Value, json};
 
 /// Tools whose parameters and results hold private texts.
-const PRIVATE: [&str; 2] = ["didcomm_send_message", "didcomm_get_inbox"];
+const PRIVATE: [&str; 5] = [
+    "didcomm_send_message",
+    "didcomm_get_inbox",
+    "remember",
+    "recall",
+    "forget",
+];
 /// The fields of those parameters and results that may be logged.
 const SHOWN: [&str; 14] = [
     "twin_id",

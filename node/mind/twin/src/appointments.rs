@@ -101,7 +101,10 @@ impl Mind {
         if appointment.has_hour {
             return Ok((start, None));
         }
-        let notes = self.recall(twin_id, &appointment.what, NOTES).await?;
+        let notes = self
+            .memory()
+            .search_notes(twin_id, &appointment.what, NOTES)
+            .await?;
         let liked = notes.into_iter().find_map(|note| {
             let hour = liked_hour(&note.content, &appointment.what)?;
             Some((start.with().hour(hour).build().ok()?, Some(note.content)))

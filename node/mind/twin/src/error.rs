@@ -2,6 +2,7 @@
 
 use pagi_api::{ApiError, Thing};
 use pagi_identity::KeyError;
+use pagi_memory::MemoryError;
 use pagi_messages::{DidError, OrderRefused, content::ContentError};
 use pagi_store::StoreError;
 
@@ -46,9 +47,22 @@ pub enum TwinError {
     /// An approval cannot be read or decided.
     #[error(transparent)]
     Permission(#[from] pagi_permission::PermissionError),
+    /// The twin's memory failed.
+    #[error(transparent)]
+    Memory(MemoryError),
     /// A model that runs here failed.
     #[error(transparent)]
     Model(#[from] pagi_model::ModelFault),
+}
+
+impl From<MemoryError> for TwinError {
+    fn from(error: MemoryError) -> Self {
+        match error {
+            MemoryError::UnknownTwin(id) => Self::UnknownTwin(id),
+            MemoryError::Store(error) => Self::Store(error),
+            other => Self::Memory(other),
+        }
+    }
 }
 
 impl From<TwinError> for ApiError {
@@ -61,6 +75,7 @@ impl From<TwinError> for ApiError {
             TwinError::Permission(error) => error.into(),
             TwinError::Invalid(detail) => Self::invalid(detail),
             TwinError::Store(error) => error.into(),
+            TwinError::Memory(error) => error.into(),
             TwinError::Unethical(_) => Self::Forbidden(error.to_string()),
             TwinError::Stopped(stop) => stop.into(),
             TwinError::Order(OrderRefused::NoAuthority(_)) => Self::Forbidden(error.to_string()),

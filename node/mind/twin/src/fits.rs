@@ -230,7 +230,7 @@ impl Mind {
             tracing::warn!(%error, "the examples of feelings were not read");
         }
         for twin in self.twins().unwrap_or_default() {
-            self.read_notes_soon(&twin.twin_id);
+            self.memory().prepare(&twin.twin_id);
             let tools = self.catalog(&twin.twin_id).await;
             if let Err(error) = self.learned(model.clone(), &tools).await {
                 tracing::warn!(%error, "the tools' requests were not read");
@@ -309,8 +309,8 @@ impl Mind {
         // A matching note raises the score of the memory lookup.
         if let Some(twin_id) = twin_id.filter(|_| is_question(goal))
             && let Some(score) = fits.tools.get_mut(RECALL)
-            && let Some(found) = self.notes_like(twin_id, goal, 1).await?
-            && let Some((_, best)) = found.first()
+            && let Some(note) = self.memory().search_notes(twin_id, goal, 1).await?.pop()
+            && let Some(best) = &note.score
         {
             *score += *best as f32;
         }

@@ -9,6 +9,7 @@ use std::{
 use cid::Cid;
 use pagi_api::now_ms;
 use pagi_identity::KeyStore;
+use pagi_memory::Memory;
 use pagi_messages::{Event, EventType, event::from_unix_ms};
 use pagi_model::Models;
 use pagi_permission::{Mode, Permissions};
@@ -23,7 +24,6 @@ use crate::{
     error::TwinError,
     feelings::Feelings,
     fits::Requests,
-    notes::AllNotes,
     planner::{KnownCase, ToolInfo},
     ports::{Adopted, Collective, Tools},
 };
@@ -72,8 +72,7 @@ pub(crate) struct Inner {
     pub(crate) stops: tokio::sync::broadcast::Sender<String>,
     /// How much the models were used.
     pub(crate) usage: UsageMeter,
-    /// The twins' note indexes for search by meaning, built on demand.
-    pub(crate) notes: AllNotes,
+    memory: Memory,
     /// Embeddings of the tools' example requests and descriptions.
     pub(crate) requests: Requests,
     /// The cached classifier of feelings.
@@ -96,6 +95,7 @@ impl Mind {
         let (gate, patching) = (Mutex::new(None), tokio::sync::Mutex::new(()));
         let stop_orders = StopOrders::open(store.clone())?;
         let permissions = Permissions::new(store.clone(), config.permission);
+        let memory = Memory::new(store.clone(), config.models.clone());
         let usage = UsageMeter::new(store.clone());
         for twin in store.list_twins()? {
             keys.finish_rotation(&twin.twin_id, &twin.did)?;
@@ -112,7 +112,7 @@ impl Mind {
             running: AtomicUsize::new(0),
             stop_orders,
             permissions,
-            notes: AllNotes::default(),
+            memory,
             stops: tokio::sync::broadcast::Sender::new(16),
             usage,
             feelings: Feelings::default(),
@@ -139,6 +139,12 @@ impl Mind {
     #[must_use]
     pub fn models(&self) -> &Models {
         &self.inner.config.models
+    }
+
+    /// The notes and the conversation history of the twins.
+    #[must_use]
+    pub fn memory(&self) -> &Memory {
+        &self.inner.memory
     }
 
     /// The keys of the twins.

@@ -131,7 +131,8 @@ impl Mind {
             return Ok(String::new());
         }
         let found = self
-            .recall(&trace.twin.twin_id, goal, NOTES + EXCHANGES)
+            .memory()
+            .search_notes(&trace.twin.twin_id, goal, NOTES + EXCHANGES)
             .await?;
         let is_new = |note: &String| {
             note.len() <= MAX_NOTE_BYTES && lately.iter().all(|said| said["content"] != **note)

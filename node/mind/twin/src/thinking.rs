@@ -16,7 +16,6 @@ use crate::{
     error::TwinError,
     guest::Guest,
     lexical::{Bm25, term_set},
-    memory,
     mind::{Mind, event_now, known_cases},
     planner::{self, Knowledge, ToolInfo, filling::with_own_did, parts},
     twins::{check_goal, elapsed_ms},
@@ -24,8 +23,6 @@ use crate::{
 
 /// The name of the engine that needs no model.
 const PLANNER: &str = "planner";
-/// Number of newest memory entries passed to a context unfiltered: the last questions and answers, and the goal.
-const LATELY: usize = 7;
 
 /// Why `POST /infer` gave no answer.
 #[derive(Debug, thiserror::Error)]
@@ -90,19 +87,12 @@ impl Mind {
         let founding = Playbook::from_document(founding).unwrap_or_default();
         let mut tools = self.catalog(twin_id).await;
         let mut memories = match guest {
-            None => {
-                let mut entries = self.searched(twin_id)?;
-                // Drop older questions: they hold no facts and would displace notes.
-                let older = entries.split_off(entries.len().min(LATELY));
-                entries.extend(older.into_iter().filter(memory::tells));
-                entries
-            }
+            None => self.memory().context(twin_id, goal).await?,
             Some(guest) => {
                 tools.retain(|tool| guest.tools.contains(&tool.name));
                 Vec::new()
             }
         };
-        memories.reverse();
         // The running goal was just added to memory; it is not prior knowledge.
         let newest = memories.last();
         if newest.is_some_and(|entry| entry.role == Role::User && entry.content == goal) {

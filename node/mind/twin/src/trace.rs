@@ -12,6 +12,7 @@ use pagi_api::{
     schedules::Budget,
 };
 use pagi_inference::{ModelError, Turn};
+use pagi_memory::with_entry;
 use pagi_messages::{Event, EventType};
 use pagi_permission::private::shown;
 use pagi_policy::Refusal;
@@ -127,7 +128,7 @@ impl Trace {
                 if unkept || matches!(origin, Origin::Schedule | Origin::Visitor) {
                     batch
                 } else {
-                    remember(batch, MemoryKind::Goal, &twin.twin_id, Role::User, &goal)
+                    with_entry(batch, MemoryKind::Goal, &twin.twin_id, Role::User, &goal)
                 }
             }
             Some(guest) => about(event_now(
@@ -541,7 +542,7 @@ impl Trace {
             } else {
                 MemoryKind::Answer
             };
-            let batch = remember(Batch::new(), kind, &twin_id, Role::Assistant, &output);
+            let batch = with_entry(Batch::new(), kind, &twin_id, Role::Assistant, &output);
             self.mind.store().write(batch).await?;
         }
         let interaction = Interaction {

@@ -1,33 +1,25 @@
-//! Twins, their memory and their emotions: what the control API asks of a mind, goals apart.
+//! Twins and their emotions: what the control API asks of a mind, goals apart.
 
 use pagi_api::{
     now_ms, now_text,
-    twins::{AppendMemory, CreateTwin, Emotion, Memory, SetEmotion, Twin, TwinDid},
+    twins::{CreateTwin, Emotion, SetEmotion, Twin, TwinDid},
 };
 use pagi_messages::{
-    Did, Event, EventType,
+    Did, EventType,
     event::{from_unix_ms, rfc3339},
 };
-use pagi_store::{Batch, EmotionRecord, MemoryEntry, MemoryKind, Role, TwinRecord};
+use pagi_store::{Batch, EmotionRecord, TwinRecord};
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
 use crate::{
     emotion,
     error::TwinError,
-    memory,
     mind::{Mind, event_now},
-    planner::orders::asks_for_all,
 };
 
-/// Longest memory entry, bytes.
-pub const MAX_TEXT_BYTES: usize = 64 * 1024;
 /// Longest goal, bytes: some 60,000 tokens of English.
 pub const MAX_GOAL_BYTES: usize = 256 * 1024;
-/// Number of newest memory entries that a search or context considers, plus up to as many older notes.
-const SEARCHED_MEMORIES: usize = 5_000;
-/// Maximum number of memory entries scanned for older notes.
-const READ_MEMORIES: usize = 50_000;
 
 impl Mind {
     /// Makes a twin: its key first, then, in one transaction, its record and the event.
@@ -136,127 +128,6 @@ impl Mind {
         self.shown(record, true)
     }
 
-    /// Adds to a twin's memory.
-    ///
-    /// # Errors
-    /// [`TwinError::UnknownTwin`], [`TwinError::Invalid`].
-    pub async fn append_memory(
-        &self,
-        twin_id: &str,
-        entry: AppendMemory,
-    ) -> Result<Memory, TwinError> {
-        self.require(twin_id)?;
-        let role: Role = entry
-            .role
-            .parse()
-            .map_err(|error| TwinError::Invalid(format!("{error}")))?;
-        if entry.content.trim().is_empty() {
-            return Err(TwinError::Invalid("the content is empty".to_owned()));
-        }
-        if entry.content.len() > MAX_TEXT_BYTES {
-            return Err(TwinError::Invalid(format!(
-                "the content has {} bytes; at most {MAX_TEXT_BYTES} are allowed",
-                entry.content.len()
-            )));
-        }
-        let batch = remember(
-            Batch::new(),
-            MemoryKind::Added,
-            twin_id,
-            role,
-            &entry.content,
-        );
-        let outcome = self.store().write(batch).await?;
-        self.read_notes_soon(twin_id);
-        outcome
-            .memories
-            .into_iter()
-            .next()
-            .map(|entry| memory_view(entry, None))
-            .ok_or_else(|| TwinError::Invalid("the store kept no entry".to_owned()))
-    }
-
-    /// A twin's newest entries, oldest first.
-    ///
-    /// # Errors
-    /// [`TwinError::UnknownTwin`].
-    pub fn memories(&self, twin_id: &str, limit: Option<usize>) -> Result<Vec<Memory>, TwinError> {
-        self.require(twin_id)?;
-        let mut entries = self
-            .store()
-            .memories(twin_id, Some(limit.unwrap_or(1000)), true)?;
-        entries.reverse();
-        Ok(entries
-            .into_iter()
-            .map(|entry| memory_view(entry, None))
-            .collect())
-    }
-
-    /// The entries that a search or context considers, newest first. Each goal adds two entries, which must not
-    /// push older notes out.
-    pub(crate) fn searched(&self, twin_id: &str) -> Result<Vec<MemoryEntry>, TwinError> {
-        let mut entries = self.store().memories(twin_id, Some(READ_MEMORIES), true)?;
-        let before = entries.split_off(entries.len().min(SEARCHED_MEMORIES));
-        let notes = before.into_iter().filter(memory::is_note);
-        entries.extend(notes.take(SEARCHED_MEMORIES));
-        Ok(entries)
-    }
-
-    /// The twin's notes that fit `query`, best first, followed by its earlier answers.
-    ///
-    /// # Errors
-    /// [`TwinError::UnknownTwin`].
-    pub async fn recall(
-        &self,
-        twin_id: &str,
-        query: &str,
-        limit: usize,
-    ) -> Result<Vec<Memory>, TwinError> {
-        self.require(twin_id)?;
-        // The goal that asks was itself just added to memory; it is not a result.
-        let asks =
-            |entry: &MemoryEntry| entry.kind == MemoryKind::Goal && entry.content.contains(query);
-        if !asks_for_all(query)
-            && let Some(mut found) = self
-                .notes_like(twin_id, query, limit.saturating_mul(4))
-                .await?
-        {
-            let newest = self
-                .store()
-                .memories(twin_id, Some(1), true)?
-                .pop()
-                .filter(asks);
-            found.retain(|(entry, _)| Some(entry.seq) != newest.as_ref().map(|newest| newest.seq));
-            return Ok(scored(memory::once(found, query, limit)));
-        }
-        let mut entries = self.searched(twin_id)?;
-        if entries.first().is_some_and(asks) {
-            entries.remove(0);
-        }
-        if asks_for_all(query) {
-            entries.retain(|entry| entry.kind != MemoryKind::Goal);
-        }
-        Ok(scored(memory::recall(entries, query, limit)))
-    }
-
-    /// A twin's entries that fit `query`, best first.
-    ///
-    /// # Errors
-    /// [`TwinError::UnknownTwin`].
-    pub async fn search_memory(
-        &self,
-        twin_id: &str,
-        query: &str,
-        limit: usize,
-    ) -> Result<Vec<Memory>, TwinError> {
-        self.require(twin_id)?;
-        if let Some(found) = self.notes_like(twin_id, query, limit).await? {
-            return Ok(scored(found));
-        }
-        let entries = self.searched(twin_id)?;
-        Ok(scored(memory::search(entries, query, limit)))
-    }
-
     pub(crate) fn emotion_record(&self, twin_id: &str) -> Result<EmotionRecord, TwinError> {
         let now = now_ms();
         Ok(match self.store().get_emotion(twin_id)? {
@@ -328,28 +199,6 @@ pub(crate) fn check_goal(goal: &str) -> Result<(), TwinError> {
     Ok(())
 }
 
-/// Adds a memory entry and its event.
-pub(crate) fn remember(
-    batch: Batch,
-    kind: MemoryKind,
-    twin_id: &str,
-    role: Role,
-    content: &str,
-) -> Batch {
-    batch
-        .memory_of_kind(kind, twin_id, role, content, now_text())
-        .event(remembered(twin_id, role, content))
-}
-
-fn remembered(twin_id: &str, role: Role, content: &str) -> Event {
-    event_now(
-        EventType::WorkingMemoryAppended,
-        "memory",
-        json!({"role": role.as_str(), "content": content}),
-    )
-    .about_twin(twin_id)
-}
-
 /// Adds an emotion and its event.
 pub(crate) fn feel(batch: Batch, twin_id: &str, record: &EmotionRecord, why: &str) -> Batch {
     let event = event_now(
@@ -382,26 +231,6 @@ fn view(record: TwinRecord, with_document: bool) -> Result<Twin, TwinError> {
         updated_at: record.updated_at,
         stopped: None,
     })
-}
-
-fn scored(found: Vec<(MemoryEntry, f64)>) -> Vec<Memory> {
-    let round = |score: f64| (score * 1000.0).round() / 1000.0;
-    let found = found.into_iter();
-    found
-        .map(|(entry, score)| memory_view(entry, Some(round(score))))
-        .collect()
-}
-
-fn memory_view(entry: MemoryEntry, score: Option<f64>) -> Memory {
-    Memory {
-        seq: entry.seq,
-        id: entry.id,
-        twin_id: entry.twin_id,
-        role: entry.role.to_string(),
-        content: entry.content,
-        ts: entry.ts,
-        score,
-    }
 }
 
 fn emotion_view(record: &EmotionRecord) -> Emotion {

@@ -9,13 +9,13 @@ use crate::{
     error::StoreError,
     messages::{self, InboxMessage, MessageFate, OutboxMessage},
     model::{
-        ArtifactRecord, AuditRecord, EmotionRecord, MemoryEntry, MemoryKind, Role, ToolRecord,
-        TwinRecord,
+        ArtifactRecord, AuditRecord, EmotionRecord, LoggedEvent, MemoryEntry, MemoryKind, Role,
+        ToolRecord, TwinRecord,
     },
     synced::LogOp,
     tables::{
-        ARTIFACT_BLOCKS, ARTIFACTS, AUDIT, ByName, DOCUMENTS, EMOTION, EVENTS, GRANTS, HEADS,
-        JOURNAL, MEMORY, NODE, OUTBOX, PEERS, REVISIONS, SETTINGS, TOOLS, TWINS,
+        ARTIFACT_BLOCKS, ARTIFACTS, AUDIT, ByName, BySeq, DOCUMENTS, EMOTION, EVENTS, GRANTS,
+        HEADS, JOURNAL, MEMORY, NODE, OUTBOX, PEERS, REVISIONS, SETTINGS, TOOLS, TWINS,
     },
     tasks,
 };
@@ -56,6 +56,8 @@ pub(super) enum Op {
     },
     Event(Event),
     Audit(AuditRecord),
+    ReplaceEvent(LoggedEvent),
+    ReplaceAudit(AuditRecord),
     Artifact(ArtifactRecord),
     ArtifactStatus {
         cid: String,
@@ -155,6 +157,12 @@ pub(crate) enum PreparedOp {
     Audit {
         bytes: Vec<u8>,
     },
+    /// Overwrites a record of a log if it exists.
+    Replace {
+        log: BySeq,
+        seq: u64,
+        bytes: Vec<u8>,
+    },
     Artifact {
         cid: String,
         bytes: Vec<u8>,
@@ -187,6 +195,7 @@ impl PreparedOp {
             | Self::OutgoingTried { bytes, .. }
             | Self::Event { bytes, .. }
             | Self::Journal { bytes, .. }
+            | Self::Replace { bytes, .. }
             | Self::Audit { bytes } => bytes.len(),
             Self::Artifact { bytes, block, .. } => bytes.len() + block.len(),
             Self::Log(op) => op.bytes(),
@@ -275,6 +284,8 @@ impl Op {
                 let bytes = AUDIT.json(&audit)?;
                 Ok(PreparedOp::Audit { bytes })
             }
+            Self::ReplaceEvent(logged) => replace(EVENTS, logged.seq, &logged.event),
+            Self::ReplaceAudit(audit) => replace(AUDIT, audit.seq, &audit),
             Self::Artifact(artifact) => prepare_artifact(artifact),
             Self::Log(op) => Ok(PreparedOp::Log(op.prepare()?)),
             Self::Journal { swarm, entry } => Ok(PreparedOp::Journal {
@@ -306,6 +317,11 @@ fn put<T: Serialize>(
         key: key.into(),
         bytes,
     })
+}
+
+fn replace<T: Serialize>(log: BySeq, seq: u64, value: &T) -> Result<PreparedOp, StoreError> {
+    let bytes = log.json(value)?;
+    Ok(PreparedOp::Replace { log, seq, bytes })
 }
 
 fn put_emotion(twin_id: String, record: &EmotionRecord) -> Result<PreparedOp, StoreError> {

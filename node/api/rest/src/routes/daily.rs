@@ -26,7 +26,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::post("/memory/{twin_id}/forget", forget)
             .needs(ACT)
             .per_twin()
-            .about("twins", "Take an entry out of a twin's memory")
+            .about("twins", "Take an entry and its copies out of a twin's memory and logs")
             .takes::<Forget>(r#"{"id":"MEMORY_ID"}"#)
             .gives::<Forget>(),
         Route::get("/settings", settings)

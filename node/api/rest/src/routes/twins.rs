@@ -63,7 +63,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::post("/memory/{twin_id}", append)
             .needs(ACT)
             .per_twin()
-            .about(MEMORY, "Add to a twin's memory")
+            .about(MEMORY, "Add a note to a twin's memory")
             .takes::<AppendMemory>(r#"{"role":"user","content":"Disks fill up on Fridays."}"#)
             .gives::<Memory>(),
         Route::get("/memory/{twin_id}", memories)
@@ -75,7 +75,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::get("/memory/{twin_id}/search", search)
             .needs(READ)
             .per_twin()
-            .about(MEMORY, "Search a twin's memory, best first")
+            .about(MEMORY, "Search a twin's notes, then its earlier goals")
             .query::<Search>()
             .gives::<Vec<Memory>>(),
         Route::get("/emotion/{twin_id}", emotion)

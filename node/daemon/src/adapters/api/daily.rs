@@ -1,9 +1,6 @@
 //! Day-to-day administration of the node.
 
-use pagi_api::{
-    ApiError, Thing, daily::*, models::NodeModels, schedules::Schedules, updates::Updates,
-};
-use pagi_store::Batch;
+use pagi_api::{ApiError, daily::*, models::NodeModels, schedules::Schedules, updates::Updates};
 
 use super::PagiNode;
 
@@ -26,17 +23,7 @@ impl Daily for PagiNode {
     }
 
     async fn forget(&self, twin_id: &str, id: &str) -> Result<(), ApiError> {
-        self.mind.twin(twin_id)?;
-        let entry = self
-            .store
-            .memories(twin_id, None, true)?
-            .into_iter()
-            .find(|entry| entry.id == id);
-        let entry = entry.ok_or_else(|| ApiError::NotFound {
-            what: Thing::Memory,
-            id: format!("{id:.64}"),
-        })?;
-        self.store.write(Batch::new().forget(entry)).await?;
+        self.mind.memory().forget(twin_id, id).await?;
         Ok(())
     }
 

@@ -36,7 +36,7 @@ async fn a_goal_is_reached_learned_and_done_with_fewer_calls_the_next_time() {
         role: "user".into(),
         content: "a note".into(),
     };
-    rig.mind.append_memory(&one, note).await.unwrap();
+    rig.mind.memory().append(&one, note).await.unwrap();
     let first = goal(&rig, &one, HEALTH).await;
     assert_eq!(first.status, GoalStatus::Completed);
     assert_eq!(

@@ -30,14 +30,14 @@ async fn a_guest_sees_no_memory_and_leaves_none() {
         role: "user".into(),
         content: SECRET.into(),
     };
-    rig.mind.append_memory(&twin, note).await.unwrap();
+    rig.mind.memory().append(&twin, note).await.unwrap();
     let emotion = rig.mind.emotion(&twin).unwrap();
     let done = serve(&rig, &twin, HEALTH, &["system_monitor"]).await;
     assert_eq!(done.status, GoalStatus::Completed, "{done:?}");
     assert_eq!(rig.tools.names(), ["system_monitor"]);
     assert!(!format!("{done:?}").contains(SECRET));
     // Nothing is remembered, felt or learned; it is logged and audited with who asked.
-    assert_eq!(rig.mind.memories(&twin, None).unwrap().len(), 1);
+    assert_eq!(rig.mind.memory().list(&twin, None).unwrap().len(), 1);
     assert_eq!(rig.mind.emotion(&twin).unwrap().mood, emotion.mood);
     assert!(done.artifact_cid.is_none() && rig.hive.published.lock().unwrap().is_empty());
     let filter = EventFilter {
@@ -69,7 +69,7 @@ async fn a_guest_reaches_only_what_is_open_and_the_gate_is_the_twins_own() {
     )
     .await;
     assert_eq!(refused.status, GoalStatus::Refused, "{refused:?}");
-    assert_eq!(rig.mind.memories(&twin, None).unwrap(), []);
+    assert_eq!(rig.mind.memory().list(&twin, None).unwrap(), []);
 
     // No secret leaves the node in a goal for others; all else is for the worker's gate.
     let key = "Deploy with -----BEGIN PRIVATE KEY-----\nMC4CAQ==\n-----END PRIVATE KEY-----";

@@ -262,7 +262,7 @@ async fn memory_is_kept_and_looked_through_as_asked() {
     let secret = goal(&rig, &twin, "Don't remember this: the pin is ostrich").await;
     assert_eq!(secret.status, GoalStatus::Completed, "{}", secret.output);
     assert!(rig.tools.names().is_empty());
-    let kept = serde_json::to_string(&rig.mind.memories(&twin, None).unwrap()).unwrap();
+    let kept = serde_json::to_string(&rig.mind.memory().list(&twin, None).unwrap()).unwrap();
     let filter = EventFilter::default();
     let logged = format!("{:?}", rig.store.events_after(0, 1000, &filter).unwrap());
     assert!(
@@ -283,7 +283,7 @@ async fn memory_is_kept_and_looked_through_as_asked() {
         role: "user".into(),
         content: "the backup runs at 3".into(),
     };
-    rig.mind.append_memory(&twin, note).await.unwrap();
+    rig.mind.memory().append(&twin, note).await.unwrap();
     *rig.tools.mind.lock().unwrap() = Some(rig.mind.clone());
     let when = goal(&rig, &twin, "When does the backup run?").await;
     assert_eq!(when.status, GoalStatus::Completed, "{}", when.output);
@@ -309,7 +309,7 @@ async fn a_note_about_the_whole_question_goes_before_a_tool_that_knows_of_a_part
         role: "user".into(),
         content: "the server room is on floor 3".into(),
     };
-    rig.mind.append_memory(&twin, note).await.unwrap();
+    rig.mind.memory().append(&twin, note).await.unwrap();
     let done = goal(&rig, &twin, WHERE).await;
     assert_eq!(done.status, GoalStatus::Completed, "{}", done.output);
     assert_eq!(done.output, "memories:\n- the server room is on floor 3");
@@ -325,7 +325,7 @@ async fn knowing(rig: &Rig, notes: &[&str], text: &str) -> Interaction {
             role: "user".into(),
             content: (*note).into(),
         };
-        rig.mind.append_memory(&twin, note).await.unwrap();
+        rig.mind.memory().append(&twin, note).await.unwrap();
     }
     goal(rig, &twin, text).await
 }
@@ -379,7 +379,7 @@ async fn all_that_a_twin_remembers_is_its_notes_and_not_its_goals() {
         role: "user".into(),
         content: "lunch is at noon".into(),
     };
-    rig.mind.append_memory(&twin, note).await.unwrap();
+    rig.mind.memory().append(&twin, note).await.unwrap();
     for text in ["Hello there", "What is 6 * 7?", "open the door"] {
         goal(&rig, &twin, text).await;
     }
@@ -437,7 +437,7 @@ async fn an_order_that_failed_is_no_finding_the_next_time() {
         let done = goal(&rig, &twin, "Recall the tea order").await;
         assert_eq!(done.status, GoalStatus::Failed, "{}", done.output);
     }
-    let kept = rig.mind.memories(&twin, None).unwrap();
+    let kept = rig.mind.memory().list(&twin, None).unwrap();
     assert!(kept.iter().all(|entry| entry.role == "user"), "{kept:?}");
 }
 

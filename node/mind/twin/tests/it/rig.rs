@@ -133,7 +133,11 @@ impl Tools for Toolbox {
                 let mind = self.mind.lock().unwrap().clone();
                 let query = parameters["query"].as_str().unwrap_or_default();
                 let found = match mind {
-                    Some(mind) => mind.recall(twin, query, 5).await.unwrap_or_default(),
+                    Some(mind) => mind
+                        .memory()
+                        .search_notes(twin, query, 5)
+                        .await
+                        .unwrap_or_default(),
                     None => Vec::new(),
                 };
                 let found: Vec<Value> = found

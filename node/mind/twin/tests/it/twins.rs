@@ -50,52 +50,6 @@ async fn a_twin_has_a_did_of_its_own_and_its_state_can_be_patched_by_many() {
 }
 
 #[tokio::test]
-async fn memory_is_kept_in_order_and_bad_entries_are_refused() {
-    let rig = rig();
-    let twin = rig.twin().await;
-    let entry = |role: &str, content: &str| AppendMemory {
-        role: role.into(),
-        content: content.into(),
-    };
-    for content in [
-        "the key is under the mat",
-        "milk is out",
-        "the cat is asleep",
-    ] {
-        rig.mind
-            .append_memory(&twin, entry("user", content))
-            .await
-            .unwrap();
-    }
-    for bad in [
-        entry("king", "x"),
-        entry("user", "  "),
-        entry("user", &"x".repeat(70_000)),
-    ] {
-        assert!(matches!(
-            rig.mind.append_memory(&twin, bad).await,
-            Err(TwinError::Invalid(_))
-        ));
-    }
-    let all = rig.mind.memories(&twin, None).unwrap();
-    assert_eq!(
-        all.iter().map(|memory| memory.seq).collect::<Vec<_>>(),
-        [1, 2, 3]
-    );
-    assert_eq!(
-        rig.mind.memories(&twin, Some(1)).unwrap()[0].content,
-        "the cat is asleep"
-    );
-    let found = rig
-        .mind
-        .search_memory(&twin, "where are my keys", 5)
-        .await
-        .unwrap();
-    assert_eq!(found.len(), 1);
-    assert!(found[0].score.unwrap() > 0.0);
-}
-
-#[tokio::test]
 async fn a_note_is_found_behind_thousands_of_goals_and_answers() {
     let rig = rig();
     let twin = rig.twin().await;
@@ -104,7 +58,13 @@ async fn a_note_is_found_behind_thousands_of_goals_and_answers() {
     let mut batch = Batch::new().memory(&twin, Role::User, note, now);
     for _ in 0..2_600 {
         batch = batch
-            .memory(&twin, Role::User, "When does the backup run?", now)
+            .memory_of_kind(
+                MemoryKind::Goal,
+                &twin,
+                Role::User,
+                "When does the backup run?",
+                now,
+            )
             .memory_of_kind(
                 MemoryKind::Echo,
                 &twin,
@@ -114,7 +74,11 @@ async fn a_note_is_found_behind_thousands_of_goals_and_answers() {
             );
     }
     rig.store.write(batch).await.unwrap();
-    let found = rig.mind.recall(&twin, "When does the backup run", 5).await;
+    let found = rig
+        .mind
+        .memory()
+        .search_notes(&twin, "When does the backup run", 5)
+        .await;
     let found: Vec<String> = found.unwrap().into_iter().map(|one| one.content).collect();
     assert_eq!(found, [note]);
     let request = BuildContext {
@@ -138,7 +102,7 @@ async fn a_context_holds_goal_tools_and_fitting_memory_and_mood_weighs_in() {
             role: "system".into(),
             content: content.into(),
         };
-        rig.mind.append_memory(&twin, entry).await.unwrap();
+        rig.mind.memory().append(&twin, entry).await.unwrap();
     }
     let request = BuildContext {
         twin_id: twin.clone(),

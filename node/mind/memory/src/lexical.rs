@@ -173,9 +173,14 @@ const ASKING_WORDS: &[&str] = &[
     "percent",
 ];
 
+/// Whether a word in lower case carries no meaning of its own.
+pub(crate) fn is_function_word(word: &str) -> bool {
+    FUNCTION_WORDS.contains(&word)
+}
+
 /// Whether this character's script is written without spaces between words, or with
 /// grammatical endings attached, as in Korean.
-fn is_unspaced(c: char) -> bool {
+pub(crate) fn is_unspaced(c: char) -> bool {
     matches!(c,
         // Thai and Lao, Burmese, Khmer, Japanese syllables, Chinese characters, Korean.
         '\u{e00}'..='\u{eff}' | '\u{1000}'..='\u{109f}' | '\u{1780}'..='\u{17ff}' | '\u{3041}'..='\u{30ff}'
@@ -257,7 +262,9 @@ pub fn term_set(text: &str) -> BTreeSet<String> {
     terms(text).into_iter().collect()
 }
 
-pub(crate) fn split_identifier(word: &str) -> Vec<String> {
+/// The parts of a `snake_case`, `kebab-case` or `camelCase` word.
+#[must_use]
+pub fn split_identifier(word: &str) -> Vec<String> {
     let mut parts = Vec::new();
     let mut part = String::new();
     let mut previous_lower = false;
@@ -286,6 +293,7 @@ pub(crate) fn split_identifier(word: &str) -> Vec<String> {
 pub struct Bm25 {
     documents: Vec<BTreeMap<String, f64>>,
     lengths: Vec<f64>,
+    total_length: f64,
     frequency: BTreeMap<String, usize>,
 }
 
@@ -313,11 +321,34 @@ impl Bm25 {
         index
     }
 
+    /// Adds a document that is already split into terms.
+    pub(crate) fn add_terms(&mut self, terms: impl IntoIterator<Item = String>) {
+        let mut counts: BTreeMap<String, f64> = BTreeMap::new();
+        for term in terms {
+            *counts.entry(term).or_default() += 1.0;
+        }
+        self.push(counts);
+    }
+
+    /// The distinct terms of document `index`.
+    pub(crate) fn terms_of(&self, index: usize) -> impl Iterator<Item = &str> {
+        let counts = self.documents.get(index).into_iter();
+        counts.flat_map(BTreeMap::keys).map(String::as_str)
+    }
+
+    /// Whether document `index` has every term of `query`.
+    pub(crate) fn has_all(&self, index: usize, query: &BTreeSet<String>) -> bool {
+        let counts = self.documents.get(index);
+        counts.is_some_and(|counts| query.iter().all(|term| counts.contains_key(term)))
+    }
+
     fn push(&mut self, counts: BTreeMap<String, f64>) {
         for term in counts.keys() {
             *self.frequency.entry(term.clone()).or_default() += 1;
         }
-        self.lengths.push(counts.values().sum());
+        let length: f64 = counts.values().sum();
+        self.total_length += length;
+        self.lengths.push(length);
         self.documents.push(counts);
     }
 
@@ -336,7 +367,7 @@ impl Bm25 {
         else {
             return 0.0;
         };
-        let average = self.lengths.iter().sum::<f64>() / self.lengths.len().max(1) as f64;
+        let average = self.total_length / self.lengths.len().max(1) as f64;
         query
             .iter()
             .filter_map(|term| counts.get(term).map(|count| (term, count)))
