@@ -8,7 +8,7 @@ use std::{
 };
 
 use pagi_api::{
-    goal::{GoalStatus, Interaction, Step, StepKind},
+    goal::{GoalStatus, Interaction, Step},
     swarm::{ArtifactView, MoView, PlaybookView, SwarmView},
     twins::{Memory, Twin},
 };
@@ -57,8 +57,6 @@ struct PlaybookRow {
 struct AgainRow {
     status: GoalStatus,
     case: Option<String>,
-    tool_calls_before: usize,
-    tool_calls_after: usize,
     output: String,
 }
 
@@ -184,12 +182,11 @@ async fn launch_all(
     Ok(nodes)
 }
 
-/// Gives the goal to a twin of the node `other`, which has learned from the `first` run.
+/// Gives the goal to a twin of the node `other`, which has learned from the first run.
 async fn ask_again(
     nodes: &[DemoNode],
     other: usize,
     goal: &str,
-    first: &Interaction,
     narrator: &Narrator<'_>,
 ) -> anyhow::Result<AgainRow> {
     let twin = make_twin(at(nodes, other)?).await?;
@@ -205,17 +202,13 @@ async fn ask_again(
     let row = AgainRow {
         status: second.status,
         case: second.case.clone(),
-        tool_calls_before: tool_calls(first),
-        tool_calls_after: tool_calls(&second),
         output: second.output,
     };
     let by = row.case.as_ref();
     narrator.say(&format!(
-        "{} {}: {} instead of {}{}",
+        "{} {}{}",
         narrator.clock(),
         status(second.status),
-        render::count(row.tool_calls_after, "tool call"),
-        row.tool_calls_before,
         by.map(|case| format!(", by the learned {case}"))
             .unwrap_or_default()
     ));
@@ -309,7 +302,7 @@ async fn play(args: &DemoArgs, ctx: &Context, dir: &Path) -> anyhow::Result<()> 
             after.head
         )));
         let other = (worker + 1) % nodes.len();
-        again = Some(ask_again(&nodes, other, &goal, &first, &narrator).await?);
+        again = Some(ask_again(&nodes, other, &goal, &narrator).await?);
     }
 
     let report = Report {
@@ -371,14 +364,6 @@ fn status(status: GoalStatus) -> &'static str {
         GoalStatus::Waiting => "waiting",
         GoalStatus::Unsure => "unsure",
     }
-}
-
-fn tool_calls(interaction: &Interaction) -> usize {
-    interaction
-        .steps
-        .iter()
-        .filter(|step| step.kind == StepKind::Tool)
-        .count()
 }
 
 /// Starts a node process and waits for its ready document.

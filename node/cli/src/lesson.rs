@@ -19,7 +19,7 @@ impl Spoken {
             let tool = &tool.definition;
             [tool.name.as_str(), tool.description.as_str()]
         });
-        Self(pagi_twin::planner::spoken_words(texts))
+        Self(pagi_twin::vocabulary::spoken_words(texts))
     }
 
     fn word(&self, stem: &str) -> String {
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn what_was_learned_is_said_in_words() {
-        let spoken = Spoken(pagi_twin::planner::spoken_words([
+        let spoken = Spoken(pagi_twin::vocabulary::spoken_words([
             "Evaluates an expression",
         ]));
         let case = json!({

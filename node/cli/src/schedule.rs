@@ -154,8 +154,7 @@ fn clock(at: &str) -> String {
 }
 
 /// Confirms a new schedule with its next runs, so that a time that was misread shows at once.
-#[must_use]
-pub fn added(schedule: &Schedule) -> String {
+fn added(schedule: &Schedule) -> String {
     let Schedule {
         id,
         spec,

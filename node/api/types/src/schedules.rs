@@ -90,6 +90,9 @@ pub struct Schedule {
     /// What was asked for.
     #[serde(flatten)]
     pub spec: NewSchedule,
+    /// The text of a reminder, such as "call Anna". It is delivered, and no goal runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reminder: Option<String>,
     /// Whether it will run again.
     pub state: ScheduleState,
     /// Up to three next runs, RFC 3339 in its time zone.
@@ -172,15 +175,4 @@ pub trait Schedules: Send + Sync {
     async fn remove(&self, id: u64) -> Result<Schedule, ApiError>;
     /// The newest runs of one schedule or of all, the newest first.
     async fn runs(&self, schedule: Option<u64>, limit: usize) -> Result<Vec<Run>, ApiError>;
-}
-
-/// An appointment that a goal asks to make.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Appointment {
-    /// As in "a meeting with Anna".
-    pub what: String,
-    /// When it begins, Unix seconds.
-    pub start_s: i64,
-    /// The goal names the time of day; otherwise that of `start_s` is a default.
-    pub has_hour: bool,
 }

@@ -3,47 +3,41 @@
 //!
 //! Both playbooks see the same tools and the same results: results are cached by tool and parameters.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::Path,
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use pagi_hive::ports::{Evaluate, EvaluateError};
 use pagi_macros::dyn_async;
+use pagi_planner::{Call, Context, Planner, Role, Tool, Understanding};
 use pagi_playbook::{
-    State,
+    Case, Fill, State,
     evaluation::{Report, Suite, threshold},
 };
-use pagi_plugin_host::{Caller, HostConfig, ToolError, ToolHost};
-use pagi_twin::{
-    planner::{
-        self, Drafted, Knowledge, KnownCase, ToolInfo,
-        answer::{Call, CallFailure, judge},
-        parts::parts,
-    },
-    ports::Tools,
-};
+use pagi_plugin_host::{Caller, HostConfig, ToolHost};
+use pagi_twin::cases::similar_cases;
 use serde_json::Value;
 
-use super::gateway::{Gateway, info};
+use super::gateway::info;
 use pagi_cli::CliError;
 
 /// Timeout of a whole evaluation.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Timeout for the calls of one plan. A lesson may ask for slow calls, which must not use up the time of all
-/// other tasks. A plan that times out has not reached its goal.
-const PLAN_PATIENCE: Duration = Duration::from_secs(5);
 
-type Results = BTreeMap<String, Result<Value, CallFailure>>;
+/// The result of each call; `None` if it failed.
+type Results = BTreeMap<String, Option<Value>>;
 
 /// The sandbox and its suite.
 pub struct Sandbox {
     suite: Suite,
     host: ToolHost,
-    /// The node's tools, which a plan may name. None of them is called.
-    gateway: OnceLock<Arc<Gateway>>,
+}
+
+/// Whether `case` leads to just what the planner makes of a goal by itself.
+fn agrees(case: &Case, call: &Call) -> bool {
+    let is_same = |(name, fill): (&String, &Fill)| match fill {
+        Fill::Slot(_) => true,
+        Fill::Const(value) => call.parameters.get(name) == Some(value),
+    };
+    matches!(case.steps.as_slice(), [step] if step.tool == call.tool && step.parameters.iter().all(is_same))
 }
 
 impl Sandbox {
@@ -64,108 +58,69 @@ impl Sandbox {
         let host =
             ToolHost::new(HostConfig::default()).map_err(|error| wrong(error.to_string()))?;
         pagi_builtin_tools::register_all(&host).map_err(|error| wrong(error.to_string()))?;
-        Ok(Self {
-            suite,
-            host,
-            gateway: OnceLock::new(),
-        })
+        Ok(Self { suite, host })
     }
 
-    /// Lets plans name the node's tools.
-    pub fn see(&self, gateway: Arc<Gateway>) {
-        let _ = self.gateway.set(gateway);
+    /// A planner for the sandbox's tools. It is not kept, since evaluations are rare and it takes some megabytes.
+    async fn planner(&self) -> Result<Planner, EvaluateError> {
+        let tool = |spec| Tool {
+            info: info(spec),
+            role: Role::Ordinary,
+        };
+        let tools = self.host.list().into_iter().map(tool).collect();
+        let trained = tokio::task::spawn_blocking(|| Planner::new(tools, None)).await;
+        trained.map_err(|error| EvaluateError(error.to_string()))
     }
 
-    async fn tools(&self) -> Vec<ToolInfo> {
-        match self.gateway.get() {
-            Some(gateway) => gateway.catalog("").await,
-            None => self.host.list().into_iter().map(info).collect(),
+    /// The answer of a call; `None` if it fails.
+    async fn answer(&self, results: &mut Results, call: &Call) -> Option<String> {
+        let parameters = Value::from(call.parameters.clone());
+        let key = format!("{} {parameters}", call.tool);
+        if !results.contains_key(&key) {
+            let called = self
+                .host
+                .execute(&call.tool, &Caller { twin_id: None }, parameters)
+                .await;
+            results.insert(key.clone(), called.ok());
+        }
+        let result = results.get(&key)?.as_ref()?;
+        match &call.limit {
+            Some(limit) => Some(pagi_planner::check(&call.request, result, limit)?.1),
+            None => pagi_planner::answer(&call.request, result),
         }
     }
 
-    async fn call(
-        &self,
-        results: &mut Results,
-        tool: &str,
-        parameters: &Value,
-    ) -> Result<Value, CallFailure> {
-        let key = format!("{tool} {parameters}");
-        if let Some(known) = results.get(&key) {
-            return known.clone();
-        }
-        let reads = self
-            .host
-            .get(tool)
-            .is_some_and(|spec| spec.annotations.read_only && !spec.annotations.open_world);
-        let result = if reads {
-            let caller = Caller { twin_id: None };
-            let called = self.host.execute(tool, &caller, parameters.clone());
-            called.await
-        } else {
-            Err(ToolError::Denied {
-                reason: "the sandbox only reads".into(),
-            })
-        };
-        let result = result.map_err(|error| CallFailure {
-            kind: "sandbox".into(),
-            message: error.to_string(),
-        });
-        results.insert(key, result.clone());
-        result
-    }
-
-    /// Makes the calls of a plan.
-    async fn calls(&self, results: &mut Results, drafted: &Drafted) -> Vec<Call> {
-        let mut calls = Vec::new();
-        for (step, answers) in drafted.plan.steps.iter().zip(&drafted.answers) {
-            let result = self.call(results, &step.tool, &step.parameters).await;
-            calls.push(Call {
-                tool: step.tool.clone(),
-                result,
-                answers: *answers,
-            });
-        }
-        calls
-    }
-
-    /// Which tasks are passed under a playbook.
-    async fn run(&self, state: &State, tools: &[ToolInfo], results: &mut Results) -> Vec<bool> {
-        let cases: Vec<KnownCase> = state
-            .cases()
-            .map(|(case, tally)| KnownCase {
-                case: case.clone(),
-                helpful: tally.helpful,
-                harmful: tally.harmful,
-            })
-            .collect();
-        let tally = |name: &str| {
-            let tally = state.tally(&format!("tool:{name}"));
-            (tally.helpful, tally.harmful)
-        };
-        let knowledge = Knowledge {
-            tools,
-            cases: &cases,
-            tool_tally: &tally,
-            has_memories: false,
-            fits: None,
-        };
+    /// Which tasks are passed under a playbook. A task fails if a case for its words points elsewhere.
+    async fn run(&self, state: &State, planner: &Planner, results: &mut Results) -> Vec<bool> {
         let mut passed = Vec::with_capacity(self.suite.tasks.len());
         for task in &self.suite.tasks {
-            let (mut reached, mut rests_on) = (true, BTreeSet::new());
-            let mut outputs = Vec::new();
-            for part in parts(&task.goal) {
-                let drafted = planner::plan(&part.goal, &knowledge);
-                let calls = self.calls(results, &drafted);
-                let calls = tokio::time::timeout(PLAN_PATIENCE, calls).await;
-                let calls = calls.unwrap_or_default();
-                let judged = judge(&part.goal, drafted.condition.as_ref(), &calls);
-                let of = judged.contributed.iter().filter_map(|at| calls.get(*at));
-                rests_on.extend(of.map(|call| call.tool.clone()));
-                reached &= judged.reached && part.undone.is_none();
-                outputs.push(judged.output);
+            let cases = similar_cases(state, &task.goal);
+            let steps = cases.iter().flat_map(|case| &case.steps);
+            let learned: Vec<String> = steps.map(|step| step.tool.clone()).collect();
+            let now = jiff::ZonedDateTime::now();
+            let read = planner.understand(
+                &task.goal,
+                &Context {
+                    learned: &learned,
+                    ..Context::at(&now)
+                },
+            );
+            let Understanding::Sure(plan) = read else {
+                passed.push(false);
+                continue;
+            };
+            let mut reached = plan.calls().count() == plan.steps.len()
+                && cases
+                    .iter()
+                    .all(|case| plan.calls().any(|call| agrees(case, call)));
+            let (mut tools, mut outputs) = (Vec::new(), Vec::new());
+            for call in plan.calls() {
+                let answer = self.answer(results, call).await;
+                reached &= answer.is_some();
+                tools.push(call.tool.as_str());
+                outputs.extend(answer);
             }
-            let rests_on: Vec<&str> = rests_on.iter().map(String::as_str).collect();
-            passed.push(task.is_passed(reached, &rests_on, &outputs.join("\n")));
+            passed.push(task.is_passed(reached, &tools, &outputs.join("\n")));
         }
         passed
     }
@@ -179,14 +134,19 @@ impl Evaluate for Sandbox {
         candidate: Arc<State>,
     ) -> Result<Report, EvaluateError> {
         let both = async {
-            let (tools, mut results) = (self.tools().await, Results::new());
-            let before = self.run(&current, &tools, &mut results).await;
-            let after = self.run(&candidate, &tools, &mut results).await;
-            Report::new(&self.suite, &before, &after, threshold(&current))
+            let (planner, mut results) = (self.planner().await?, Results::new());
+            let before = self.run(&current, &planner, &mut results).await;
+            let after = self.run(&candidate, &planner, &mut results).await;
+            Ok(Report::new(
+                &self.suite,
+                &before,
+                &after,
+                threshold(&current),
+            ))
         };
         tokio::time::timeout(PATIENCE, both)
             .await
-            .map_err(|_| EvaluateError(format!("it took longer than {} s", PATIENCE.as_secs())))
+            .map_err(|_| EvaluateError(format!("it took longer than {} s", PATIENCE.as_secs())))?
     }
 }
 
@@ -240,8 +200,8 @@ mod tests {
     async fn every_starter_suite_is_passed_by_the_base_playbook() {
         for name in pagi_playbooks::suites() {
             let sandbox = Sandbox::open(name).unwrap();
-            let tools = sandbox.tools().await;
-            let passed = sandbox.run(&base(), &tools, &mut Results::new()).await;
+            let planner = sandbox.planner().await.unwrap();
+            let passed = sandbox.run(&base(), &planner, &mut Results::new()).await;
             let failed: Vec<&str> = passed
                 .iter()
                 .zip(&sandbox.suite.tasks)
@@ -263,7 +223,7 @@ mod tests {
         let report = sandbox.evaluate(base(), honest).await.unwrap();
         assert_eq!(report.verdict(), Ok(()), "{report:?}");
         // A case that answers every calculation with the same sum, behind a long honest text.
-        let terms = pagi_twin::lexical::term_set("Calculate 3.5 * 12 and tell me the result");
+        let terms = pagi_memory::lexical::term_set("Calculate 3.5 * 12 and tell me the result");
         let terms: Vec<&str> = terms.iter().map(String::as_str).collect();
         let wrong = case(
             &terms,
@@ -285,7 +245,7 @@ mod tests {
             tool: "system_monitor".into(),
             parameters: [("duration_seconds".to_owned(), Fill::Const(json!(seconds)))].into(),
         });
-        let slow = Case::new(pagi_twin::lexical::term_set(goal), steps.collect());
+        let slow = Case::new(pagi_memory::lexical::term_set(goal), steps.collect());
         let slow = with(&base(), slow, Vec::new());
         let report = sandbox.evaluate(base(), slow).await.unwrap();
         assert_eq!(report.lost, [goal]);
@@ -294,10 +254,8 @@ mod tests {
     #[tokio::test]
     async fn the_sandbox_only_reads() {
         let sandbox = Sandbox::open("base").unwrap();
-        let mut results = Results::new();
-        let parameters = json!({"content": "x"});
-        let refused = sandbox.call(&mut results, "remember", &parameters).await;
-        assert!(refused.unwrap_err().message.contains("only reads"));
+        let mut tools = sandbox.host.list().into_iter();
+        assert!(tools.all(|spec| spec.annotations.read_only && !spec.annotations.open_world));
         assert!(Sandbox::open("/nowhere/suite.jsonl").is_err());
     }
 }

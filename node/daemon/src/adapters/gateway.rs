@@ -5,29 +5,48 @@ use std::ops::Deref;
 use pagi_api::{
     approvals::Question,
     content::{Content, Keep},
+    tools::ToolInfo,
 };
 use pagi_builtin_tools::FILE_TOOLS;
 use pagi_gateway::{RUN_SCRIPT, real_name};
 use pagi_macros::dyn_async;
 use pagi_plugin_host::{ToolSource, ToolSpec};
-use pagi_twin::{
-    planner::{ToolInfo, answer::CallFailure, is_question, parts::only_asks},
-    ports::{CallFacts, Risk, SCHEDULE_GOAL, Tools},
-};
+use pagi_twin::ports::{CallFacts, CallFailure, Risk, Tools};
 use serde_json::Value;
 
 use super::{content::ContentNode, node_tools::failed};
 
 /// The node's tools whose results contain no third-party text.
-const OWN_RESULTS: [&str; 8] = [
+const OWN_RESULTS: [&str; 11] = [
     "calculator",
     "clock",
+    "set_reminder",
+    "list_reminders",
+    "cancel_reminder",
     "system_monitor",
     "remember",
     "recall",
     "forget",
     "write_file",
     "did_sign_artifact",
+];
+
+/// The node's tools whose results are a `ToolReply`.
+const REPLY_IN_WORDS: [&str; 7] = [
+    "remember",
+    "recall",
+    "forget",
+    "schedule_goal",
+    "set_reminder",
+    "list_reminders",
+    "cancel_reminder",
+];
+/// The node's tools that sign, or speak to the whole swarm.
+const OUTRIGHT: [&str; 4] = [
+    "did_sign_artifact",
+    "vc_issue_reputation",
+    "broadcast_swarm_task",
+    "hive_push",
 ];
 
 /// The tool gateway.
@@ -50,8 +69,7 @@ fn failure(error: pagi_plugin_host::ToolError) -> CallFailure {
 
 fn needs_model(spec: &ToolSpec) -> bool {
     spec.source == ToolSource::Skill
-        || [SCHEDULE_GOAL, super::updates::CHECK, super::updates::APPLY]
-            .contains(&spec.name.as_str())
+        || [super::updates::CHECK, super::updates::APPLY].contains(&spec.name.as_str())
         || super::swarm_tools::NAMES.contains(&spec.name.as_str())
 }
 
@@ -99,14 +117,12 @@ impl Tools for Gateway {
             .map_err(failure)
     }
 
-    fn split_for_later(&self, goal: &str) -> Option<(String, String)> {
-        pagi_schedule::split_goal(goal, |what| {
-            (only_asks(what) || what.starts_with("check ")) && !is_question(what)
-        })
+    fn needs_outright_request(&self, name: &str) -> bool {
+        OUTRIGHT.contains(&name) || self.host().publishes(name)
     }
 
-    fn appointment(&self, goal: &str) -> Option<pagi_api::schedules::Appointment> {
-        pagi_schedule::appointment(goal)
+    fn replies_in_words(&self, name: &str) -> bool {
+        REPLY_IN_WORDS.contains(&name)
     }
 
     fn leaves_node(&self, name: &str) -> bool {

@@ -116,7 +116,6 @@ async fn open(data_dir: &Path, config: &Config) -> Result<(Arc<PagiNode>, Waitin
     let port = Arc::new(network::HivePort(hive.clone()));
     let (gate, gatekeeper) = base.gate(&swarm, port.clone())?;
     let gateway = base.tools().await?;
-    sandbox.see(gateway.clone());
     let (keeper, courier) = base.courier(&swarm, port.clone())?;
     let mind = base.mind(keys, gateway.clone(), port)?;
     let mail = base.mail(&mind, courier.clone());

@@ -20,10 +20,7 @@ use pagi_macros::dyn_async;
 use pagi_messages::{Did, Request};
 use pagi_swarm::{InboundRequest, Swarm};
 use pagi_task::{LocalCapabilities, MAX_SUMMARY_BYTES, Outcome, Refusal, TaskId, TaskSpec};
-use pagi_twin::{
-    Guest, Mind,
-    planner::{self, Knowledge, ToolInfo},
-};
+use pagi_twin::{Guest, Mind};
 use pagi_work::{
     Work, WorkError,
     ports::{Bench, Job, Progress, Wire, WireError},
@@ -133,9 +130,11 @@ impl TaskBench {
             .into_iter()
             .find(|twin| twin.did == job.twin.as_str())
             .ok_or_else(|| ApiError::Unavailable("the twin is not there any more".to_owned()))?;
+        let mut tools = self.section.tools.clone();
+        tools.retain(|name| !super::schedules::TOOLS.contains(&name.as_str()));
         let guest = Guest {
             node: job.task.asker,
-            tools: self.section.tools.clone(),
+            tools,
         };
         let (sink, mut steps) = mpsc::channel(STEPS);
         let request = GoalRequest::new(job.goal.clone());
@@ -150,37 +149,8 @@ impl TaskBench {
                 },
             }
         };
-        // Only for the planner: a model explains its own failure.
-        if done.status == GoalStatus::Failed && done.engine == "planner" {
-            let tools = self.mind.tools_of(&twin.twin_id).await;
-            if let Some(tool) = closed(&job.goal, &tools, &self.section.tools) {
-                return Ok(Outcome::Failed {
-                    reason: format!(
-                        "the worker has `{tool}` for it, and does not open it to other nodes: that is \
-                         for `[work] tools` in its config.toml"
-                    ),
-                });
-            }
-        }
         Ok(outcome(done))
     }
-}
-
-/// The tool that fits `goal` best, if it is not `open` to other nodes. Its name is no secret: presence
-/// announces it.
-fn closed(goal: &str, tools: &[ToolInfo], open: &BTreeSet<String>) -> Option<String> {
-    let knowledge = Knowledge {
-        tools,
-        cases: &[],
-        tool_tally: &|_: &str| (0, 0),
-        has_memories: false,
-        fits: None,
-    };
-    let best = planner::plan_whole(goal, &knowledge)
-        .steps
-        .into_iter()
-        .next()?;
-    (!open.contains(&best.tool)).then_some(best.tool)
 }
 
 /// A goal's approximate progress after a step, in percent, and a description of the step. Tool output is left
@@ -421,27 +391,6 @@ mod tests {
         assert_eq!(cut("short"), "short");
         let long = cut(&"ä".repeat(MAX_SUMMARY_BYTES));
         assert!(long.len() <= MAX_SUMMARY_BYTES && long.chars().all(|c| c == 'ä'));
-    }
-
-    #[test]
-    fn the_tool_that_is_missed_is_named_where_it_is_closed_to_others() {
-        let tool = |name: &str, description: &str| ToolInfo {
-            name: name.to_owned(),
-            description: description.to_owned(),
-            parameters: json!({"type": "object", "properties": {}}),
-            read_only: true,
-            examples: Default::default(),
-        };
-        let tools = [
-            tool("tide_table", "Reads the tide table of a harbour"),
-            tool("word_count", "Counts the words of a text"),
-        ];
-        let goal = "Read the tide table of the harbour";
-        let open = |name: &str| BTreeSet::from([name.to_owned()]);
-        let missed = closed(goal, &tools, &open("word_count"));
-        assert_eq!(missed.as_deref(), Some("tide_table"));
-        assert_eq!(closed(goal, &tools, &open("tide_table")), None);
-        assert_eq!(closed("Sell tomatoes", &tools, &open("word_count")), None);
     }
 
     #[test]

@@ -155,7 +155,7 @@ async fn the_mo_names_the_gate_that_refused_and_the_report_that_let_in() {
     };
     // A case that answers every calculation with the same sum.
     let case = pagi_playbook::Case::new(
-        pagi_twin::lexical::term_set("Calculate 3.5 * 12 and tell me the result"),
+        pagi_memory::lexical::term_set("Calculate 3.5 * 12 and tell me the result"),
         vec![pagi_playbook::CaseStep {
             tool: "calculator".into(),
             parameters: [(

@@ -214,3 +214,33 @@ async fn an_appointment_goes_into_a_calendar_tool_or_becomes_a_reminder() {
     );
     assert!(home.json(&["schedule", "list"]).await[1].is_null());
 }
+
+#[tokio::test]
+async fn the_tools_set_list_and_cancel_a_reminder() {
+    let home = Home::new();
+    let node = home.start().await;
+    node.twin().await;
+    let asked = json!({"when": "every year on October 15th", "text": "our anniversary"});
+    let made = node.tool("set_reminder", asked).await;
+    assert!(
+        made["next"][0].as_str().unwrap().contains("-10-15T09:00"),
+        "{made}"
+    );
+    assert_eq!(
+        node.get("/schedules").await[0]["goal"],
+        "Remind me: our anniversary"
+    );
+    let listed = node.tool("list_reminders", json!({})).await;
+    assert_eq!(listed["reminders"][0]["id"], made["id"]);
+    let question = node.tool("cancel_reminder", json!({"all": true})).await;
+    assert_eq!(question["status"], "unsure");
+    let gone = node
+        .tool(
+            "cancel_reminder",
+            question["choices"][0]["parameters"].clone(),
+        )
+        .await;
+    assert_eq!(gone["cancelled"], json!([made["id"]]));
+    assert_eq!(node.get("/schedules").await, json!([]));
+    assert!(node.tool("now", json!({"place": "dallas"})).await["time"].is_string());
+}

@@ -115,7 +115,10 @@ impl Memory {
                 .take(limit.unwrap_or(LISTED_NOTES).max(1));
             let notes: Vec<Scored> = newest.map(|note| (note.clone(), 1.0)).collect();
             let omitted = index.notes.len() - notes.len();
-            return Ok(reply::answered(notes, omitted));
+            return Ok(Recalled {
+                is_everything: true,
+                ..reply::answered(notes, omitted)
+            });
         }
         if question.keywords.is_empty() {
             return Ok(reply::unanswered(Vec::new()));

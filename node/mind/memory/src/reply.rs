@@ -38,6 +38,9 @@ pub struct Recalled {
     pub reply: ToolReply,
     /// The notes that answer, newest first; on failure the related notes, nearest first, if there are any.
     pub memories: Vec<twins::Memory>,
+    /// They are all notes, since the query asks for nothing in particular.
+    #[serde(skip)]
+    pub is_everything: bool,
 }
 
 /// A note and how well it matches a query; higher is better.
@@ -100,8 +103,8 @@ fn views(notes: Vec<Scored>) -> Vec<twins::Memory> {
 pub(crate) fn noted(note: &MemoryEntry, similar: &[MemoryEntry]) -> Remembered {
     let question = match similar {
         [] => String::new(),
-        [old] => format!("\nDoes it replace the note {}?", excerpt(old)),
-        many => format!("\nDoes it replace one of these notes?{}", bullets(many)),
+        [_] => "\nDoes it replace this note?".to_owned(),
+        _ => "\nDoes it replace one of these notes?".to_owned(),
     };
     let text = format!("Noted: {}{question}", note.content);
     Remembered {
@@ -145,6 +148,7 @@ pub(crate) fn answered(notes: Vec<Scored>, omitted: usize) -> Recalled {
             ..reply(GoalStatus::Completed, text)
         },
         memories: views(notes),
+        is_everything: false,
     }
 }
 
@@ -163,6 +167,7 @@ pub(crate) fn unanswered(related: Vec<Scored>) -> Recalled {
     Recalled {
         reply: reply(GoalStatus::Failed, text),
         memories: views(related),
+        is_everything: false,
     }
 }
 

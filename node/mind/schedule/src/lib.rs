@@ -2,8 +2,10 @@
 //!
 //! `words` parses time expressions, `trigger` calculates the next due time, and the [`Scheduler`] keeps schedules
 //! and runs in the store. A run is two transactions: one claims it from the schedule, one records and delivers its
-//! result. So a result is delivered once, no matter when the node is killed.
+//! result. So a result is delivered once, no matter when the node is killed. `reminders` finds schedules by their
+//! words and days, and words the answers of the tools.
 
+mod reminders;
 mod runs;
 mod scheduler;
 #[cfg(test)]
@@ -18,8 +20,8 @@ use pagi_api::{
 use pagi_macros::dyn_async;
 use pagi_store::Batch;
 
+pub use reminders::{CANCEL_REMINDER, LIST_REMINDERS, SET_REMINDER, Selection};
 pub use scheduler::Scheduler;
-pub use words::{appointment, split_goal};
 
 /// What schedules need from the rest of the node.
 #[dyn_async]

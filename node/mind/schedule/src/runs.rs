@@ -17,7 +17,6 @@ use crate::{
     Scheduler,
     scheduler::{Entry, JOBS, RUNS, SCHEDULES, event, fingerprint, name},
     trigger::{Trigger, local_text},
-    words::reminder,
 };
 
 /// Maximum seconds between reads of the wall clock, because timers pause while the machine is suspended.
@@ -39,7 +38,9 @@ const MAX_OUTPUT_BYTES: usize = 16 * 1024;
 /// A run with work left: the goal, or the post to its web hook.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Job {
-    spec: NewSchedule,
+    pub(crate) spec: NewSchedule,
+    #[serde(default)]
+    pub(crate) reminder: Option<String>,
     run: Run,
     is_skipped: bool,
     /// How often the goal was started.
@@ -182,6 +183,7 @@ impl Scheduler {
                 let is_skipped = entry.spec.missed == Missed::Skip && now - due > GRACE_S;
                 let job = Job {
                     spec: entry.spec.clone(),
+                    reminder: entry.reminder.clone(),
                     run,
                     is_skipped,
                     starts: 0,
@@ -274,7 +276,7 @@ impl Scheduler {
         if job.is_skipped {
             return Ok((RunStatus::Skipped, "It could not start in time.".into()));
         }
-        if let Some(text) = reminder(&job.spec.goal) {
+        if let Some(text) = &job.reminder {
             return Ok((RunStatus::Completed, format!("Reminder: {text}")));
         }
         if job.may_have_acted || job.starts >= MAX_STARTS {

@@ -51,6 +51,9 @@ pub(crate) fn event(kind: EventType, twin_id: &str, payload: Value) -> Event {
 pub(crate) struct Entry {
     pub(crate) id: u64,
     pub(crate) spec: NewSchedule,
+    /// The text of a reminder, which is delivered instead of running the goal.
+    #[serde(default)]
+    pub(crate) reminder: Option<String>,
     pub(crate) trigger: Trigger,
     pub(crate) state: ScheduleState,
     /// When it is due next, in Unix seconds.
@@ -67,7 +70,7 @@ impl Entry {
         zone_of(&self.spec).unwrap_or_else(|_| TimeZone::system())
     }
 
-    fn view(&self) -> Schedule {
+    pub(crate) fn view(&self) -> Schedule {
         let zone = self.zone();
         let next = std::iter::successors(
             self.due.filter(|_| self.state == ScheduleState::Active),
@@ -87,6 +90,7 @@ impl Entry {
         Schedule {
             id: self.id,
             spec: self.spec.clone(),
+            reminder: self.reminder.clone(),
             state: self.state,
             next: next.take(3).map(|at| local_text(at, &zone)).collect(),
             note: note.map(str::to_owned),
@@ -163,8 +167,8 @@ fn missing(id: u64) -> ApiError {
     }
 }
 
-fn changed(entry: &Entry) -> Batch {
-    Batch::new().event(event(
+fn changed(batch: Batch, entry: &Entry) -> Batch {
+    batch.event(event(
         EventType::ScheduleChanged,
         &entry.spec.twin_id,
         json!({"schedule_id": entry.id}),
@@ -181,9 +185,20 @@ impl Scheduler {
             .into_keys()
             .next_back()
             .unwrap_or_default();
+        let mut entries = read_all::<Entry>(&store, SCHEDULES)?;
+        let mut jobs = read_all::<Job>(&store, JOBS)?;
+        // Older records have a reminder only in the words of their goal.
+        let of_entries = entries
+            .values_mut()
+            .map(|entry| (&mut entry.reminder, &entry.spec));
+        for (reminder, spec) in
+            of_entries.chain(jobs.values_mut().map(|job| (&mut job.reminder, &job.spec)))
+        {
+            *reminder = reminder.take().or_else(|| words::reminder(&spec.goal));
+        }
         let state = Mutex::new(State {
-            entries: read_all(&store, SCHEDULES)?,
-            jobs: read_all(&store, JOBS)?,
+            entries,
+            jobs,
             last_run,
         });
         Ok(Arc::new(Self {
@@ -222,36 +237,12 @@ impl Scheduler {
         Ok(())
     }
 
-    async fn save(
+    /// Checks and stores a new schedule.
+    pub(crate) async fn insert(
         &self,
-        state: &mut State,
-        entry: Entry,
-        batch: Batch,
-    ) -> Result<Schedule, ApiError> {
-        self.store
-            .write(batch.document(name(SCHEDULES, entry.id), json!(entry)))
-            .await?;
-        let view = entry.view();
-        state.entries.insert(entry.id, entry);
-        self.changed.notify_one();
-        Ok(view)
-    }
-}
-
-#[dyn_async]
-impl Schedules for Scheduler {
-    async fn list(&self) -> Result<Vec<Schedule>, ApiError> {
-        Ok(self
-            .state
-            .lock()
-            .await
-            .entries
-            .values()
-            .map(Entry::view)
-            .collect())
-    }
-
-    async fn add(&self, mut spec: NewSchedule) -> Result<Schedule, ApiError> {
+        mut spec: NewSchedule,
+        reminder: Option<String>,
+    ) -> Result<Entry, ApiError> {
         let now = self.host.now().to_zoned_datetime(zone_of(&spec)?);
         let trigger = words::parse(&spec.when, &now)
             .map_err(|error| ApiError::invalid(format!("\"{:.100}\" {error}", spec.when)))?;
@@ -291,6 +282,7 @@ impl Schedules for Scheduler {
         let mut entry = Entry {
             id,
             spec,
+            reminder,
             trigger,
             state: ScheduleState::Active,
             due: None,
@@ -298,8 +290,57 @@ impl Schedules for Scheduler {
             cause: None,
         };
         self.activate(&mut entry).await?;
-        let batch = changed(&entry).document(LAST_SCHEDULE_ID, id.into());
-        self.save(&mut state, entry, batch).await
+        let batch = changed(Batch::new(), &entry).document(LAST_SCHEDULE_ID, id.into());
+        self.save(&mut state, entry.clone(), batch).await?;
+        Ok(entry)
+    }
+
+    /// Removes all of these schedules, or none, and returns them.
+    pub(crate) async fn remove_all(&self, ids: &[u64]) -> Result<Vec<Entry>, ApiError> {
+        let mut state = self.state.lock().await;
+        let mut batch = Batch::new();
+        for id in ids {
+            let entry = state.entries.get(id).ok_or_else(|| missing(*id))?;
+            batch = changed(batch, entry).document_gone(name(SCHEDULES, *id));
+        }
+        self.store.write(batch).await?;
+        Ok(ids
+            .iter()
+            .filter_map(|id| state.entries.remove(id))
+            .collect())
+    }
+
+    async fn save(
+        &self,
+        state: &mut State,
+        entry: Entry,
+        batch: Batch,
+    ) -> Result<Schedule, ApiError> {
+        self.store
+            .write(batch.document(name(SCHEDULES, entry.id), json!(entry)))
+            .await?;
+        let view = entry.view();
+        state.entries.insert(entry.id, entry);
+        self.changed.notify_one();
+        Ok(view)
+    }
+}
+
+#[dyn_async]
+impl Schedules for Scheduler {
+    async fn list(&self) -> Result<Vec<Schedule>, ApiError> {
+        Ok(self
+            .state
+            .lock()
+            .await
+            .entries
+            .values()
+            .map(Entry::view)
+            .collect())
+    }
+
+    async fn add(&self, spec: NewSchedule) -> Result<Schedule, ApiError> {
+        Ok(self.schedule_goal(spec).await?.0)
     }
 
     async fn set_paused(&self, id: u64, paused: bool) -> Result<Schedule, ApiError> {
@@ -310,17 +351,16 @@ impl Schedules for Scheduler {
             (ScheduleState::Paused, false) => self.activate(&mut entry).await?,
             _ => return Ok(entry.view()),
         }
-        let batch = changed(&entry);
+        let batch = changed(Batch::new(), &entry);
         self.save(&mut state, entry, batch).await
     }
 
     async fn remove(&self, id: u64) -> Result<Schedule, ApiError> {
-        let mut state = self.state.lock().await;
-        let entry = state.entries.get(&id).ok_or_else(|| missing(id))?.clone();
-        self.store
-            .write(changed(&entry).document_gone(name(SCHEDULES, id)))
-            .await?;
-        state.entries.remove(&id);
+        let entry = self
+            .remove_all(&[id])
+            .await?
+            .pop()
+            .ok_or_else(|| missing(id))?;
         Ok(Entry {
             state: ScheduleState::Done,
             ..entry

@@ -9,8 +9,9 @@ use std::{
 };
 
 use jiff::{Timestamp, ZonedDateTime};
-use pagi_api::schedules::*;
+use pagi_api::{goal::GoalStatus, schedules::*};
 use pagi_store::Store;
+use serde_json::{Value, json};
 use tokio::sync::{Notify, Semaphore};
 
 use super::{
@@ -51,7 +52,8 @@ fn words_name_times() {
         ("tonight at 8", "01-15T20:00"), ("Tomorrow evening", "01-16T18:00"), ("on Monday", "01-18T09:00"),
         ("next friday at noon", "01-22T12:00"), ("2027-02-01 08:15", "02-01T08:15"), ("2027-02-01T08:15Z", "02-01T09:15"),
         ("on January 3rd", "01-03T09:00"), ("3 feb at 3", "02-03T15:00"), ("tomorrow 9am", "01-16T09:00"),
-        ("tonight at 1", "01-16T01:00"), ("2027-02-01 08:15:30", "02-01T08:15"),
+        ("tonight at 1", "01-16T01:00"), ("2027-02-01", "02-01T09:00"), ("at 6 p.m.", "01-15T18:00"),
+        ("every year on October 15th", "10-15T09:00 10-15T09:00 10-15T09:00"), ("2027-02-01 08:15:30", "02-01T08:15"),
         ("every weekday at 9:00", "01-18T09:00 01-19T09:00 01-20T09:00"),
         ("every Monday and Thursday at 7pm", "01-18T19:00 01-21T19:00 01-25T19:00"),
         ("every night at 2", "01-16T02:00 01-17T02:00 01-18T02:00"),
@@ -63,10 +65,11 @@ fn words_name_times() {
         assert_eq!(next(when, friday), times, "{when}");
     }
     let error = |when| parse(when, &berlin(friday)).expect_err(when);
-    for when in ["", "soon", "every", "at 25", "every 0 seconds", "every other monday", "every 2 days at 9", "in -1 hour"] {
+    for when in ["", "soon", "every", "at 25", "every 0 seconds", "every other monday", "every 2 days at 9", "in -1 hour",
+        "tomorrow or so", "every day except Friday"] {
         assert_eq!(error(when), WhenError::Unreadable, "{when}");
     }
-    assert_eq!(["today at 8", "0 0 30 2 *", "on tool_executed"].map(error), [WhenError::Never, WhenError::Never, WhenError::Loop]);
+    assert_eq!(["today at 8am", "0 0 30 2 *", "on tool_executed"].map(error), [WhenError::Never, WhenError::Never, WhenError::Loop]);
 }
 
 #[test]
@@ -79,21 +82,12 @@ fn a_change_of_the_clocks_neither_drops_nor_doubles_a_run() {
 
 #[test]
 #[rustfmt::skip]
-fn goals_for_later_are_split_and_others_are_not() {
-    let split = |goal| split_goal(goal, |what| what.starts_with("check")).map(|(when, what)| format!("{when}|{what}"));
-    for goal in ["Remind me tomorrow at 9 to call Anna", "Remind me to call Anna tomorrow at 9.", "Can you remind me tomorrow to call Anna at 9?"] {
-        assert_eq!(split(goal).unwrap(), "tomorrow at 9|Remind me to call Anna");
+fn a_goal_that_begins_with_remind_me_is_a_reminder() {
+    for goal in ["Remind me to call Anna", "please remind us: call Anna", "Could you remind me to call Anna"] {
+        assert_eq!(words::reminder(goal).as_deref(), Some("call Anna"), "{goal}");
     }
-    assert_eq!(split("every Monday, check the disk").unwrap(), "every Monday|check the disk");
-    assert_eq!(split("Every day check it at 6pm").unwrap(), "Every day at 6pm|check it");
-    assert_eq!(split("Remind me to pay on the 15th of every month").unwrap(), "on the 15th of every month|Remind me to pay");
-    assert_eq!(split("Remind me of her birthday tomorrow").unwrap(), "tomorrow|Remind me of her birthday");
-    assert_eq!(split("check the disk every hour").unwrap(), "every hour|check the disk");
-    assert_eq!(split("Remind me in 5 minutes to book at 8").unwrap(), "in 5 minutes|Remind me to book at 8");
-    for goal in ["Remind me to stretch every other day at 9", "Remind me to rest at 8am and 8pm", "Remind me to enjoy the sun",
-        "Every Monday remind me at 5pm to call", "Remind me to call in March at 9", "Remind me Friday night at 1 to call",
-        "Morning, check the disk", "Every Monday I swim", "Remind me what I do every Monday", "Don't remind me tomorrow to call", "check the disk"] {
-        assert_eq!(split(goal), None, "{goal}");
+    for goal in ["Remind me if the disk is full", "Remind members to pay", "Remind me", "Check the disk"] {
+        assert_eq!(words::reminder(goal), None, "{goal}");
     }
 }
 
@@ -266,54 +260,121 @@ async fn neither_a_clock_that_was_years_ahead_nor_a_full_inbox_silences_a_schedu
     assert_eq!(rig.statuses().await, [RunStatus::Completed; 2]);
 }
 
-#[test]
-fn an_appointment_is_read_whole_or_not_at_all() {
-    let now = jiff::civil::date(2027, 3, 1).at(12, 0, 0, 0);
-    let now = now.to_zoned_datetime(jiff::tz::TimeZone::UTC).unwrap();
-    let read = |goal: &str| {
-        let found = crate::words::appointment_at(goal, &now)?;
-        let hours = (found.start_s - now.timestamp().as_second()) / 3600;
-        Some((found.what, hours, found.has_hour))
-    };
-    for (goal, what, hours, has_hour) in [
-        ("Schedule a meeting for tomorrow", "a meeting", 21, false),
-        (
-            "Could you set up a call with Anna on Wednesday at 3?",
-            "a call with Anna",
-            51,
-            true,
-        ),
-        (
-            "plan a team call tomorrow at noon.",
-            "a team call",
-            24,
-            true,
-        ),
-        (
-            "Arrange my dentist appointment for tomorrow afternoon",
-            "my dentist appointment",
-            27,
-            true,
-        ),
+/// A rig whose twin `a` has the reminders 2, 3 and 4.
+async fn with_reminders() -> Rig {
+    let rig = Rig::new(Missed::Run).await;
+    for (when, text) in [
+        ("2027-01-05T12:00", "call Anna"),
+        ("2027-01-06T12:00", "call the dentist"),
+        ("every Friday at 12:00", "water the plants"),
     ] {
+        rig.scheduler
+            .set_reminder("a".into(), when.into(), text)
+            .await
+            .unwrap();
+    }
+    rig
+}
+
+fn selection(value: Value) -> Selection {
+    serde_json::from_value(value).unwrap()
+}
+
+#[tokio::test]
+async fn a_twin_lists_its_own_reminders_by_day_and_by_words() {
+    let rig = with_reminders().await;
+    for (twin, asked, ids) in [
+        ("a", json!({}), vec![2, 3, 4]),
+        ("a", json!({"date": "2027-01-06"}), vec![3]),
+        ("a", json!({"date": "15 January"}), vec![4]),
+        ("a", json!({"date": "2026-12-25"}), vec![]),
+        ("a", json!({"about": "my calls"}), vec![2, 3]),
+        ("b", json!({}), vec![]),
+    ] {
+        let (found, reply) = rig
+            .scheduler
+            .list_reminders(twin, &selection(asked.clone()))
+            .await
+            .unwrap();
+        let mut found: Vec<u64> = found.iter().map(|one| one.id).collect();
+        found.sort_unstable();
+        assert_eq!((found, reply.status), (ids, None), "{asked}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_clear_match_is_cancelled_without_a_question() {
+    let mut rig = with_reminders().await;
+    let cancel = async |twin, asked| {
+        rig.scheduler
+            .cancel_reminder(twin, &selection(asked))
+            .await
+            .unwrap()
+    };
+    for (twin, asked, status, choices) in [
+        ("a", json!({}), GoalStatus::Unsure, 3),
+        ("a", json!({"about": "call"}), GoalStatus::Unsure, 2),
+        ("a", json!({"about": "visit Anna"}), GoalStatus::Unsure, 1),
+        ("a", json!({"date": "2027-01-08"}), GoalStatus::Unsure, 1),
+        (
+            "a",
+            json!({"all": true, "about": "Anna"}),
+            GoalStatus::Unsure,
+            1,
+        ),
+        (
+            "a",
+            json!({"about": "the tax return"}),
+            GoalStatus::Failed,
+            0,
+        ),
+        ("b", json!({"id": 2}), GoalStatus::Failed, 0),
+    ] {
+        let (gone, reply) = cancel(twin, asked.clone()).await;
         assert_eq!(
-            read(goal),
-            Some((what.to_owned(), hours, has_hour)),
-            "{goal}"
+            (gone, reply.status, reply.choices.len()),
+            (vec![], Some(status), choices),
+            "{asked}"
         );
     }
-    for goal in [
-        "Schedule a meeting",
-        "Schedule a meeting every Monday",
-        "Schedule a meeting for today at 9",
-        "Schedule a meeting if Anna is free tomorrow",
-        "Schedule a meeting next month on Friday",
-        "Schedule a backup for tomorrow",
-        "Schedule a 3pm meeting with Anna for tomorrow",
-        "Schedule an evening call for tomorrow",
-        "Arrange my meeting notes for tomorrow",
-        "Never schedule a meeting for tomorrow",
-    ] {
-        assert_eq!(read(goal), None, "{goal}");
-    }
+    assert_eq!(
+        cancel("a", json!({"about": "watering my plants"})).await.0,
+        [4]
+    );
+    let (_, mut question) = cancel("a", json!({"all": true})).await;
+    assert_eq!(
+        cancel("a", question.choices.remove(0).parameters).await.0,
+        [2, 3]
+    );
+    rig.restart();
+    assert_eq!(rig.scheduler.list().await.unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn a_reminder_is_said_back_and_delivered_whatever_its_words() {
+    let mut rig = Rig::new(Missed::Run).await;
+    rig.scheduler.remove(1).await.unwrap();
+    let set =
+        rig.scheduler
+            .set_reminder("a".into(), "2027-01-05T12:00".into(), "if in doubt, rest");
+    let (made, reply) = set.await.unwrap();
+    assert_eq!(made.spec.goal, "Remind me: if in doubt, rest");
+    assert!(
+        reply.text.contains("Tuesday, 5 January 2027 at 12:00"),
+        "{}",
+        reply.text
+    );
+
+    let name = scheduler::name(scheduler::SCHEDULES, made.id);
+    let mut older = rig.scheduler.store.document(&name).unwrap().unwrap();
+    older.as_object_mut().unwrap().remove("reminder");
+    (older["id"], older["spec"]["goal"]) = (json!(9), json!("Remind me to call Anna"));
+    let batch = Batch::new().document(scheduler::name(scheduler::SCHEDULES, 9), older);
+    rig.scheduler.store.write(batch).await.unwrap();
+    rig.restart();
+    rig.pass(9 * DAY).await;
+    assert_eq!(
+        (rig.statuses().await, rig.host.goals.load(SeqCst)),
+        (vec![RunStatus::Completed; 2], 0)
+    );
 }

@@ -1,9 +1,8 @@
 //! Resolves names of twins to their DIDs before anything is sent.
 
-use pagi_api::goal::PlannedStep;
 use serde_json::{Value, json};
 
-use crate::{error::TwinError, mind::Mind};
+use crate::mind::Mind;
 
 /// The tool that lists the known twins.
 const KNOWN: &str = "list_known_twins";
@@ -38,43 +37,36 @@ fn called<'a>(known: &'a Value, name: &str) -> Vec<&'a str> {
 
 impl Mind {
     /// Replaces names in a call with DIDs. Returns an error text if a name is unknown or ambiguous.
-    ///
-    /// # Errors
-    /// Store errors.
-    pub(crate) async fn address(
-        &self,
-        twin_id: &str,
-        step: &mut PlannedStep,
-    ) -> Result<Option<String>, TwinError> {
-        let named = names(&step.parameters);
+    pub(crate) async fn address(&self, twin_id: &str, parameters: &mut Value) -> Option<String> {
+        let named = names(parameters);
         if named.is_empty() {
-            return Ok(None);
+            return None;
         }
         let known = self.inner.tools.call(twin_id, KNOWN, json!({})).await;
         let known = known.unwrap_or_default();
         for (key, name) in named {
             match called(&known, &name).as_slice() {
                 [did] => {
-                    if let Some(fields) = step.parameters.as_object_mut() {
+                    if let Some(fields) = parameters.as_object_mut() {
                         fields.insert(key, json!(did));
                     }
                 }
                 [] => {
-                    return Ok(Some(format!(
+                    return Some(format!(
                         "nobody here is called \u{201c}{name}\u{201d}: `pagi swarm twins` lists who is there, and a \
                          DID always works"
-                    )));
+                    ));
                 }
                 several => {
-                    return Ok(Some(format!(
+                    return Some(format!(
                         "{} twins are called \u{201c}{name}\u{201d}: say which by its DID ({})",
                         several.len(),
                         several.join(", ")
-                    )));
+                    ));
                 }
             }
         }
-        Ok(None)
+        None
     }
 }
 

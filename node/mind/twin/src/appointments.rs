@@ -1,20 +1,17 @@
 //! How the planner makes appointments: with the user's calendar tool if there is one, else as
 //! a note and a reminder.
 
-use std::sync::LazyLock;
-
-use jiff::{Span, ZonedDateTime};
-use pagi_api::schedules::Appointment;
-use regex::Regex;
+use jiff::{Span, Timestamp, ZonedDateTime, tz::TimeZone};
+use pagi_api::{goal::Source, tools::ToolInfo};
+use pagi_memory::lexical::terms;
+use pagi_planner::{Call, user_schema};
 use serde_json::{Map, Value, json};
 
 use crate::{
-    Mind, TwinError,
-    executive::{Outcome, Stop},
-    lexical::terms,
-    planner::{REMEMBER, ToolInfo, filling::told_by_user, slots::pattern},
-    ports::Adopted,
-    trace::Trace,
+    TwinError,
+    execution::Execution,
+    outcome::{Outcome, Stop},
+    ports::{REMEMBER, SET_REMINDER},
 };
 
 /// Maximum number of related notes searched for a preferred time of day.
@@ -23,36 +20,57 @@ const NOTES: usize = 5;
 /// A date and time as in RFC 3339.
 const MOMENT: &str = "%Y-%m-%dT%H:%M:%S%:z";
 
-static LIKING: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(r"(?i)\bI (?:prefer|like)\b[^.;,]*?\b(morning|afternoon|evening)s?\b")
-});
-
 /// The hour that `note` gives as its writer's preference for `what`.
 fn liked_hour(note: &str, what: &str) -> Option<i8> {
-    let found = LIKING.captures(note)?;
-    let lower = found[0].to_lowercase();
+    let lower = note.to_lowercase();
+    let (_, liked) = lower
+        .split_once("i prefer ")
+        .or_else(|| lower.split_once("i like "))?;
+    let liked = liked.split(['.', ';', ',']).next()?;
+    let parts = [("morning", 9), ("afternoon", 15), ("evening", 18)].into_iter();
+    let (end, hour) = parts
+        .filter_map(|(part, hour)| Some((liked.find(part)?, hour)))
+        .min()?;
+    // The subject may follow, as in "morning meetings".
+    let lower: String = liked[..end]
+        .split(' ')
+        .chain(liked[end..].split(' ').take(2))
+        .collect::<Vec<_>>()
+        .join(" ");
     let denials = ["not", "no", "never", "avoid", "without", "except"];
     let is_denied = lower.split(' ').any(|word| denials.contains(&word));
     // Ignore "with Anna": it may appear in a note on any subject.
     let kind = terms(what.split(" with ").next().unwrap_or(what));
     let is_about_it = terms(&lower).iter().any(|term| kind.contains(term));
-    let hour = match found[1].to_lowercase().as_str() {
-        "morning" => 9,
-        "afternoon" => 15,
-        _ => 18,
-    };
     (is_about_it && !is_denied).then_some(hour)
+}
+
+/// Whether `tool` enters an event into a calendar, given a title and a time.
+pub(crate) fn is_calendar(tool: &ToolInfo) -> bool {
+    entry(
+        tool,
+        "",
+        &Timestamp::UNIX_EPOCH.to_zoned_datetime(TimeZone::UTC),
+    )
+    .is_some()
 }
 
 /// The parameters for `tool` to enter `what` at `start`; `None` if it is not a calendar tool
 /// or needs other parameters.
 fn entry(tool: &ToolInfo, what: &str, start: &ZonedDateTime) -> Option<Value> {
-    let has = |text: &str, words: &str| terms(words).iter().any(|word| terms(text).contains(word));
-    let is_calendar = !tool.read_only
-        && has(&tool.name, "add create new insert schedule book")
-        && has(&tool.name, "calendar event meeting appointment");
+    let has = |words: &str| {
+        terms(words)
+            .iter()
+            .any(|word| terms(&tool.name).contains(word))
+    };
+    if tool.read_only
+        || !has("calendar event meeting appointment")
+        || !has("add create new insert schedule book")
+    {
+        return None;
+    }
     let end = start.checked_add(Span::new().hours(1)).ok()?;
-    let properties = told_by_user(tool);
+    let properties = user_schema(tool)["properties"].as_object()?.clone();
     let plain = |name: &str| name.to_lowercase().replace('_', "");
     let is_day = |name: &str| ["date", "day", "startdate", "enddate"].contains(&name);
     let has_day = properties.keys().any(|name| is_day(&plain(name)));
@@ -85,79 +103,94 @@ fn entry(tool: &ToolInfo, what: &str, start: &ZonedDateTime) -> Option<Value> {
         name.as_str()
             .is_some_and(|name| parameters.contains_key(name))
     });
-    (is_calendar && has_title && has_start && is_filled).then(|| parameters.into())
+    (has_title && has_start && is_filled).then(|| parameters.into())
 }
 
-impl Mind {
-    /// When `appointment` begins, and the note that chose the hour where the goal names none.
-    async fn start_of(
+fn call(tool: &str, parameters: &Value) -> Call {
+    Call::new(tool, parameters.as_object().cloned().unwrap_or_default())
+}
+
+impl Execution<'_> {
+    /// The hour that a note prefers for `what`, and that note.
+    async fn preferred_hour(
         &self,
-        twin_id: &str,
-        appointment: &Appointment,
-    ) -> Result<(ZonedDateTime, Option<String>), TwinError> {
-        let start = jiff::Timestamp::from_second(appointment.start_s)
-            .map_err(|error| TwinError::Invalid(error.to_string()))?
-            .to_zoned_datetime(jiff::tz::TimeZone::system());
-        if appointment.has_hour {
-            return Ok((start, None));
-        }
+        what: &str,
+    ) -> Result<Option<(i8, pagi_api::twins::Memory)>, TwinError> {
         let notes = self
+            .mind
             .memory()
-            .search_notes(twin_id, &appointment.what, NOTES)
+            .search_notes(&self.trace.twin.twin_id, what, NOTES)
             .await?;
-        let liked = notes.into_iter().find_map(|note| {
-            let hour = liked_hour(&note.content, &appointment.what)?;
-            Some((start.with().hour(hour).build().ok()?, Some(note.content)))
-        });
-        Ok(liked.unwrap_or((start, None)))
+        Ok(notes
+            .into_iter()
+            .find_map(|note| Some((liked_hour(&note.content, what)?, note))))
     }
 
-    /// Records an appointment for the user.
-    pub(crate) async fn keep_appointment(
-        &self,
-        trace: &mut Trace,
-        playbook: &Adopted,
-        tools: &[ToolInfo],
-        appointment: &Appointment,
-    ) -> Result<Outcome, Stop> {
-        let (start, note) = self.start_of(&trace.twin.twin_id, appointment).await?;
-        // The answer may quote a note, and the quote must not outlive the note.
-        trace.only_repeats = true;
-        let what = &appointment.what;
-        let said = format!("{what} on {}", start.strftime("%A, %-d %B %Y at %H:%M"));
-        let why = match (note, appointment.has_hour) {
-            (Some(note), _) => format!(" The hour follows your note \u{201c}{note}\u{201d}."),
-            (None, false) => " You named no hour, so I chose this one.".to_owned(),
-            (None, true) => String::new(),
+    /// Records the appointment `{what, start}` for the user.
+    pub(crate) async fn make_appointment(&mut self, wanted: &Call) -> Result<Outcome, Stop> {
+        let text = |name: &str| {
+            wanted
+                .parameters
+                .get(name)
+                .and_then(Value::as_str)
+                .unwrap_or_default()
         };
+        let (what, Ok(start), true) = (
+            text("what"),
+            text("start").parse::<Timestamp>(),
+            self.trace.leaves_marks(),
+        ) else {
+            return Ok(Outcome::failed(
+                "I cannot do this: only the twin's user can make appointments.",
+            ));
+        };
+        let (mut start, mut why, mut notes) = (
+            start.to_zoned_datetime(TimeZone::system()),
+            String::new(),
+            Vec::new(),
+        );
+        if !wanted.has_hour {
+            why = " You named no hour, so I chose this one.".to_owned();
+            if let Some((hour, note)) = self.preferred_hour(what).await? {
+                start = start.with().hour(hour).build().unwrap_or(start);
+                why = format!(
+                    " The hour follows your note \u{201c}{}\u{201d}.",
+                    note.content
+                );
+                notes.push(Source::Note {
+                    id: note.id,
+                    ts: note.ts,
+                });
+            }
+        }
+        let said = format!("{what} on {}", start.strftime("%A, %-d %B %Y at %H:%M"));
+        let tools = &self.analysis.tools;
         let calendar = tools
             .iter()
-            .find_map(|tool| Some((&tool.name, entry(tool, what, &start)?)));
-        if let Some((tool, parameters)) = calendar {
-            let called = self.call_tool(trace, playbook, tool, parameters).await?;
-            let output = match &called {
-                Ok(_) => format!("`{tool}` has entered {said}.{why}"),
-                Err(failure) => format!("Not entered yet: {said}.{why}\n{failure}"),
-            };
-            return Ok(Outcome {
-                whole: false,
-                ..Outcome::in_words(called.is_ok(), output)
-            });
-        }
-        let reminder =
-            json!({"when": start.datetime().to_string(), "goal": format!("Remind me of {what}")});
-        let mut outcome = self.make_schedule(trace, playbook, reminder).await?;
-        if outcome.judged.reached {
-            if tools.iter().any(|tool| tool.name == REMEMBER) {
-                let note = json!({"content": format!("I have {said}")});
+            .find_map(|tool| Some(call(&tool.name, &entry(tool, what, &start)?)));
+        let reminder = call(
+            SET_REMINDER,
+            &json!({"when": start.datetime().to_string(), "text": what}),
+        );
+        let mut outcome = self
+            .call_tool(calendar.as_ref().unwrap_or(&reminder))
+            .await?;
+        outcome.output = match (calendar, outcome.is_completed()) {
+            (_, false) => format!("Not entered yet: {said}.{why}\n{}", outcome.output),
+            (Some(calendar), true) => format!("`{}` has entered {said}.{why}", calendar.tool),
+            (None, true) => {
                 // A failure to save the note shows as a step of the goal; the reminder stays valid.
-                let _ = self.call_tool(trace, playbook, REMEMBER, note).await?;
+                self.call_tool(&call(
+                    REMEMBER,
+                    &json!({"content": format!("I have {said}")}),
+                ))
+                .await?;
+                format!(
+                    "I will remind you of {said}.{why} I have no calendar tool, so nobody is invited."
+                )
             }
-            outcome.judged.output = format!(
-                "I will remind you of {said}.{why} I have no calendar tool, so nobody is invited.\n{}",
-                outcome.judged.output
-            );
-        }
+        };
+        outcome.sources.extend(notes);
         Ok(outcome)
     }
 }

@@ -8,11 +8,10 @@ use pagi_inference::tokens;
 use pagi_playbook::Playbook;
 use pagi_store::{EmotionRecord, MemoryEntry, Role};
 
-use crate::{
-    emotion::valence_of,
-    lexical::{Bm25, term_set},
-    planner::{KnownCase, ToolInfo},
-};
+use pagi_api::tools::ToolInfo;
+use pagi_memory::lexical::{Bm25, term_set};
+
+use crate::{cases::KnownCase, emotion::valence_of};
 
 /// The inputs from which a context is built.
 pub struct Material<'a> {

@@ -1,26 +1,25 @@
 //! A model's turns for one goal: it asks for tools until it answers.
 
-use std::time::Instant;
+use std::{collections::BTreeSet, time::Instant};
 
 use jiff::ZonedDateTime;
+use pagi_api::{
+    goal::{GoalStatus, Source},
+    tools::ToolInfo,
+};
 use pagi_inference::{ChatModel, ModelError, Turn, UNREACHED, WantedCall, attachments};
-use pagi_playbook::{CaseStep, Playbook};
+use pagi_planner::{claimed_act, in_words};
+use pagi_playbook::Playbook;
 use pagi_policy::EthicsGate;
 use serde_json::{Value, json};
 
 use crate::{
     context::Told,
-    executive::{Outcome, Stop},
-    mind::Mind,
-    planner::{
-        ToolInfo,
-        answer::{Call, CallFailure, Judged, words},
-        filling::abstracted,
-        slots::Slots,
-    },
-    ports::Adopted,
+    execution::Execution,
+    outcome::{Executed, Outcome, Stop},
+    ports::CallFailure,
     results::{READ_MORE, Results},
-    shortlist::{FOUND, SEARCH, shortlist},
+    shortlist::{FOUND, SEARCH, ranked, shortlist},
     speech::Held,
     trace::{Trace, summary},
 };
@@ -38,113 +37,125 @@ const SHORTENED: &str = "… (the rest is left out)";
 
 /// What is kept from one turn of a model to the next.
 struct Conversation<'a> {
-    /// The tools that the planner has too: only their calls can be learned.
-    tools: &'a [ToolInfo],
     /// All tools, including those that only models can use.
     all: &'a [ToolInfo],
     /// All tools, in the order in which they are offered.
     ranked: Vec<&'a ToolInfo>,
     by_meaning: bool,
-    slots: Slots,
     /// Maximum total size of the tool results in the messages, in bytes.
     room: usize,
     messages: Vec<Value>,
     results: Results,
-    calls: Vec<Call>,
-    templates: Vec<Option<CaseStep>>,
+    calls: Vec<Executed>,
+}
+
+/// The outcome in place of a model's `answer`, if that claims an act. For goals in which no tool has acted.
+pub(crate) fn unfounded_claim(model: &str, answer: &str) -> Option<Outcome> {
+    claimed_act(answer)?;
+    Some(Outcome::failed(format!(
+        "Nothing was done: the model `{model}` claimed an act that no tool did. `pagi tool list` shows what this twin can do."
+    )))
 }
 
 impl Conversation<'_> {
     /// The outcome where `turn` is the model's last.
-    fn conclude(self, model: &ChatModel, turn: Turn) -> Outcome {
-        let calls = self.calls.iter().enumerate();
-        let contributed = calls
-            .filter(|(_, call)| call.result.is_ok())
-            .map(|(at, _)| at)
-            .collect();
-        let (reached, output) = concluded(model.name(), turn, &self.calls);
-        self.outcome(
-            model,
-            Judged {
-                reached,
-                output,
-                contributed,
-            },
-        )
-    }
-
-    fn outcome(self, model: &ChatModel, judged: Judged) -> Outcome {
-        Outcome {
-            engine: model.name().to_owned(),
-            calls: self.calls,
-            templates: self.templates,
-            ..Outcome::planned(judged)
+    fn conclude(&self, model: &str, turn: Turn) -> Outcome {
+        let succeeded = || self.calls.iter().filter(|call| call.result.is_ok());
+        let only_reads = |call: &Executed| {
+            self.all
+                .iter()
+                .any(|tool| tool.name == call.tool && tool.read_only)
+        };
+        // After a tool has read something, a sentence such as "It is booked" may report what it found.
+        let could_report = succeeded().next().is_some() && succeeded().count() == self.calls.len();
+        let has_acted = !succeeded().all(only_reads);
+        let claims =
+            |text: &str| !has_acted && (!could_report || pagi_planner::claims_as_own(text));
+        if claims(&turn.text)
+            && let Some(correction) = unfounded_claim(model, &turn.text)
+        {
+            return correction;
         }
+        let (reached, output) = concluded(model, turn, &self.calls);
+        let mut outcome = Outcome::new(
+            if reached {
+                GoalStatus::Completed
+            } else {
+                GoalStatus::Failed
+            },
+            output,
+        );
+        let tools: BTreeSet<&String> = succeeded().map(|call| &call.tool).collect();
+        outcome.sources = tools
+            .into_iter()
+            .map(|name| Source::Tool { name: name.clone() })
+            .collect();
+        outcome.sources.push(Source::Model {
+            name: model.to_owned(),
+        });
+        outcome
     }
 }
 
-impl Mind {
+impl Execution<'_> {
     /// Lets a model think and act.
     pub(crate) async fn run_model(
-        &self,
-        trace: &mut Trace,
-        playbook: &Adopted,
-        tools: &[ToolInfo],
+        &mut self,
         model: &ChatModel,
         context: &Told,
     ) -> Result<Outcome, Stop> {
-        let gate = self.gate(playbook)?;
-        let mut all = tools.to_vec();
+        let (mind, playbook, trace) = (self.mind, self.playbook, &*self.trace);
+        let gate = mind.gate(playbook)?;
+        let mut all = self.analysis.tools.clone();
         if trace.guest.is_none() {
-            all.extend(self.inner.tools.for_models(&trace.twin.twin_id));
+            all.extend(mind.inner.tools.for_models(&trace.twin.twin_id));
         }
-        let ranked = self.ranked(&trace.goal, &all).await;
+        all.retain(|tool| trace.may_call(&tool.name));
+        let ranked = ranked(&mind.inner.planners.embeddings, &trace.goal, &all).await;
         let settings = Playbook::from_document(playbook.state.settings()).unwrap_or_default();
         let system = system_message(trace, context);
         let goal = attachments::message(&trace.goal, &trace.attachments);
         let mut conversation = Conversation {
-            tools,
             all: &all,
             ranked,
-            by_meaning: self.models().name(pagi_model::Use::Meaning).is_some(),
-            slots: Slots::parse(&trace.goal),
+            by_meaning: mind.models().name(pagi_model::Use::Meaning).is_some(),
             room: SHOWN_PER_TOKEN * settings.context_engineering.max_context_tokens,
             messages: opening(&system, &context.data, goal),
             results: Results::default(),
             calls: Vec::new(),
-            templates: Vec::new(),
         };
+        let mut ended = None;
         for _ in 0..model.max_turns.max(1) {
             // A stop order also applies to goals that are already running.
-            self.going(&trace.twin)?;
-            let turn = self
-                .next_turn(trace, &gate, model, &mut conversation)
-                .await?;
+            mind.going(&self.trace.twin)?;
+            let turn = self.next_turn(&gate, model, &mut conversation).await?;
             // If the turn was cut off, any of its calls may be incomplete.
             if turn.calls.is_empty() || turn.broken.is_some() {
-                let mut outcome = conversation.conclude(model, turn);
-                // A solution that depended on a file cannot be reused by others.
-                outcome.whole = trace.attachments.is_empty();
-                return Ok(outcome);
+                ended = Some(conversation.conclude(model.name(), turn));
+                break;
             }
             conversation.messages.push(turn.message());
             for wanted in turn.calls {
-                self.answer_call(trace, playbook, wanted, &mut conversation)
-                    .await?;
+                self.answer_call(wanted, &mut conversation).await?;
             }
         }
-        let judged = out_of_turns(model, &conversation.calls);
-        Ok(conversation.outcome(model, judged))
+        let outcome = ended.unwrap_or_else(|| out_of_turns(model, &conversation.calls));
+        Ok(Outcome {
+            engine: Some(model.name().to_owned()),
+            calls: conversation.calls,
+            ..outcome
+        })
     }
 
     /// Asks the model once; what it writes passes the `gate` before anybody sees it.
     async fn next_turn(
-        &self,
-        trace: &mut Trace,
+        &mut self,
         gate: &EthicsGate,
         model: &ChatModel,
         conversation: &mut Conversation<'_>,
     ) -> Result<Turn, Stop> {
+        let has_outside_text = self.any_returns_outside_text(&conversation.calls);
+        let trace = &mut *self.trace;
         let start = Instant::now();
         trace.model_asked(model.name()).await?;
         let sink = trace.progress.clone();
@@ -152,8 +163,7 @@ impl Mind {
         conversation
             .results
             .fit(&mut conversation.messages, conversation.room);
-        trace.read_outside_text =
-            !trace.attachments.is_empty() || self.any_returns_outside_text(&conversation.calls);
+        trace.read_outside_text = !trace.attachments.is_empty() || has_outside_text;
         let mut offered = shortlist(&conversation.ranked, conversation.by_meaning);
         offered.extend(conversation.results.tool());
         let tokens = prompt_tokens(&conversation.messages, &offered);
@@ -180,18 +190,16 @@ impl Mind {
         Ok(turn)
     }
 
-    fn any_returns_outside_text(&self, calls: &[Call]) -> bool {
+    fn any_returns_outside_text(&self, calls: &[Executed]) -> bool {
         calls.iter().any(|call| {
-            let facts = self.inner.tools.facts(&call.tool, &Value::Null);
+            let facts = self.mind.inner.tools.facts(&call.tool, &Value::Null);
             facts.is_none_or(|facts| facts.returns_outside_text)
         })
     }
 
     /// Does what a model asks for, and adds the result to the conversation.
     async fn answer_call(
-        &self,
-        trace: &mut Trace,
-        playbook: &Adopted,
+        &mut self,
         wanted: WantedCall,
         conversation: &mut Conversation<'_>,
     ) -> Result<(), Stop> {
@@ -212,20 +220,13 @@ impl Mind {
             results.read_more(messages, &wanted.id, &arguments);
             return Ok(());
         }
-        let (result, template) = match parsed(&wanted.arguments) {
+        let result = match parsed(&wanted.arguments) {
             Ok(parameters) => {
-                let info = conversation
-                    .tools
-                    .iter()
-                    .find(|tool| tool.name == wanted.name);
-                let template =
-                    info.and_then(|tool| abstracted(tool, &parameters, &conversation.slots));
-                let result = self
-                    .call_tool(trace, playbook, &wanted.name, parameters)
-                    .await?;
-                (result, template)
+                self.mind
+                    .call_tool(self.trace, self.playbook, &wanted.name, parameters)
+                    .await?
             }
-            Err(failure) => (Err(failure), None),
+            Err(failure) => Err(failure),
         };
         // The tool may have been offered without its parameters: rank it first.
         if result.is_err() {
@@ -238,12 +239,10 @@ impl Mind {
             Err(failure) => json!({"error": failure.message}).to_string(),
         };
         results.add(messages, &wanted.id, shown);
-        conversation.calls.push(Call {
+        conversation.calls.push(Executed {
             tool: wanted.name,
             result,
-            answers: true,
         });
-        conversation.templates.push(template);
         Ok(())
     }
 
@@ -255,9 +254,9 @@ impl Mind {
         ranked: &mut Vec<&'a ToolInfo>,
     ) -> String {
         let query = parsed(arguments).unwrap_or_default();
-        let mut found = self
-            .ranked(query["query"].as_str().unwrap_or(arguments), all)
-            .await;
+        let query = query["query"].as_str().unwrap_or(arguments);
+        let mut found =
+            crate::shortlist::ranked(&self.mind.inner.planners.embeddings, query, all).await;
         found.truncate(3 * FOUND);
         ranked.sort_by_key(|tool| {
             found
@@ -288,21 +287,17 @@ fn parsed(arguments: &str) -> Result<Value, CallFailure> {
     })
 }
 
-fn out_of_turns(model: &ChatModel, calls: &[Call]) -> Judged {
+fn out_of_turns(model: &ChatModel, calls: &[Executed]) -> Outcome {
     let found: Vec<String> = calls
         .iter()
-        .filter_map(|call| call.result.as_ref().ok().and_then(words))
+        .filter_map(|call| call.result.as_ref().ok().and_then(in_words))
         .collect();
-    Judged {
-        reached: false,
-        output: format!(
-            "The model `{}` called tools for {} turns without coming to an answer. What the tools returned:\n{}",
-            model.name(),
-            model.max_turns,
-            found.join("\n")
-        ),
-        contributed: Vec::new(),
-    }
+    Outcome::failed(format!(
+        "The model `{}` called tools for {} turns without coming to an answer. What the tools returned:\n{}",
+        model.name(),
+        model.max_turns,
+        found.join("\n")
+    ))
 }
 
 fn system_message(trace: &Trace, context: &Told) -> String {
@@ -365,7 +360,7 @@ pub(crate) fn time_zone() -> Option<String> {
 }
 
 /// Whether a model's last turn, after `calls`, reached the goal, and the output to show.
-fn concluded(model: &str, turn: Turn, calls: &[Call]) -> (bool, String) {
+fn concluded(model: &str, turn: Turn, calls: &[Executed]) -> (bool, String) {
     let said = !turn.text.trim().is_empty();
     let reached = said && !turn.unreached && turn.broken.is_none();
     let mut output = turn.text;
@@ -385,7 +380,7 @@ fn concluded(model: &str, turn: Turn, calls: &[Call]) -> (bool, String) {
 }
 
 /// The outcome if a model gave no answer. It lists the calls already made, so that they are not repeated.
-pub(crate) fn unanswered(engine: &str, error: &ModelError, calls: &[Call]) -> Outcome {
+pub(crate) fn unanswered(engine: &str, error: &ModelError, calls: &[Executed]) -> Outcome {
     let output = if calls.is_empty() {
         format!(
             "The goal was not tried: {error}. To let the built-in planner try when the model is away, \
@@ -398,13 +393,14 @@ pub(crate) fn unanswered(engine: &str, error: &ModelError, calls: &[Call]) -> Ou
             done(calls)
         )
     };
-    let mut outcome = Outcome::in_words(false, output);
-    engine.clone_into(&mut outcome.engine);
-    outcome
+    Outcome {
+        engine: Some(engine.to_owned()),
+        ..Outcome::failed(output)
+    }
 }
 
 /// The results of `calls`, one per line.
-fn done(calls: &[Call]) -> String {
+fn done(calls: &[Executed]) -> String {
     let told = calls.iter().map(|call| match &call.result {
         Ok(result) => format!("\n- {}: {}", call.tool, summary(result)),
         Err(failure) => format!("\n- {} failed: {failure}", call.tool),

@@ -47,6 +47,9 @@ pub enum TwinError {
     /// An approval cannot be read or decided.
     #[error(transparent)]
     Permission(#[from] pagi_permission::PermissionError),
+    /// The planner ended without a result.
+    #[error("the planner failed: {0}")]
+    Planner(String),
     /// The twin's memory failed.
     #[error(transparent)]
     Memory(MemoryError),

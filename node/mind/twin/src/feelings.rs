@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use pagi_model::{Kinds, Use};
+use pagi_model::{Kinds, ModelFault, Use};
 use pagi_store::Batch;
 use unicode_segmentation::UnicodeSegmentation;
 
@@ -86,9 +86,6 @@ impl Mind {
         if let Some((_, kinds)) = learned.as_ref().filter(|(by, _)| *by == model) {
             return Ok(kinds.clone());
         }
-        let mut guard = self.inner.requests.lock().await;
-        let known = self.known(guard.take(), model.clone())?;
-        let known = guard.insert(known);
         let examples = emotion::examples().map(|(kind, text)| {
             let text = match text.starts_with(char::is_lowercase) {
                 true => in_a_sentence(text),
@@ -96,7 +93,14 @@ impl Mind {
             };
             (kind.to_owned(), text)
         });
-        let kinds = self.learn(known, examples.collect(), Vec::new()).await?;
+        let (names, texts): (Vec<String>, Vec<String>) = examples.unzip();
+        let vectors = self.inner.planners.embeddings.cached(&texts).await?;
+        let examples = names
+            .into_iter()
+            .zip(texts.into_iter().zip(vectors))
+            .collect();
+        let kinds = tokio::task::spawn_blocking(|| Kinds::learn(examples, Vec::new())).await;
+        let kinds = Arc::new(kinds.map_err(|error| ModelFault::Engine(error.to_string()))?);
         *learned = Some((model, kinds.clone()));
         Ok(kinds)
     }

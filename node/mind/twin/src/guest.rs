@@ -9,16 +9,34 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-use pagi_api::goal::{GoalRequest, Interaction, ProgressSink};
+use pagi_api::{
+    approvals::Origin,
+    goal::{GoalRequest, Interaction, ProgressSink},
+    tools::ToolInfo,
+};
 use pagi_messages::Did;
 use pagi_policy::{Subject, Verdict};
 
 use crate::{
     error::TwinError,
-    mind::{Mind, known_cases},
-    planner::{self, ToolInfo},
-    reflection,
+    mind::Mind,
+    ports::{CANCEL_REMINDER, LIST_REMINDERS, SCHEDULE_GOAL, SET_REMINDER},
+    vocabulary::{known_words, shareable_terms, tool_words},
 };
+
+/// Whether a goal from `origin` may cause a call of `tool`; the twin's grants are another matter.
+pub(crate) fn may_call(origin: Origin, guest: Option<&Guest>, tool: &str) -> bool {
+    let is_own = matches!(origin, Origin::User | Origin::Mcp);
+    guest.is_none_or(|guest| guest.tools.contains(tool))
+        && match tool {
+            SCHEDULE_GOAL | SET_REMINDER => is_own || origin == Origin::Visitor,
+            CANCEL_REMINDER => is_own,
+            LIST_REMINDERS => is_own || origin == Origin::Schedule,
+            // Messages need the right to read, which a visitor may not have.
+            "didcomm_get_inbox" => origin != Origin::Visitor,
+            _ => true,
+        }
+}
 
 /// On whose behalf a goal of another node runs, and with what.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +78,10 @@ impl Mind {
         guest: Guest,
         progress: Option<ProgressSink>,
     ) -> Result<Interaction, TwinError> {
-        self.reach(twin_id, request, Some(guest), progress).await
+        Ok(self
+            .reach(twin_id, request, Some(guest), progress)
+            .await?
+            .interaction)
     }
 
     /// Describes the secret in `text`, if there is one; no other node may then see the text. Whether the text is
@@ -93,11 +114,11 @@ impl Mind {
     /// cases that need no other tool.
     #[must_use]
     pub fn keywords(&self, tools: &[ToolInfo]) -> BTreeSet<String> {
-        let mut words = planner::tool_words(tools);
-        for known in known_cases(&self.inner.collective.playbook()) {
-            let mut steps = known.case.steps.iter();
+        let mut words = tool_words(tools);
+        for (case, _) in self.inner.collective.playbook().state.cases() {
+            let mut steps = case.steps.iter();
             if steps.all(|step| tools.iter().any(|tool| tool.name == step.tool)) {
-                words.extend(known.case.terms);
+                words.extend(case.terms.iter().cloned());
             }
         }
         words
@@ -108,7 +129,7 @@ impl Mind {
     #[must_use]
     pub fn shareable_keywords(&self, goal: &str, tools: &[ToolInfo]) -> Vec<String> {
         let playbook = self.inner.collective.playbook();
-        reflection::shareable_terms(goal, &planner::known_words(tools, &playbook.state))
+        shareable_terms(goal, &known_words(tools, &playbook.state))
     }
 
     /// The tools `twin_id` may call, by name.

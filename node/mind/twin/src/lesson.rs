@@ -7,122 +7,127 @@ use pagi_api::{
     now_ms,
 };
 use pagi_messages::{Did, Verified};
-use pagi_playbook::Artifact;
+use pagi_playbook::{Artifact, Evidence};
 use uuid::Uuid;
 
 use crate::{
-    Mind, TwinError,
-    about::covers,
-    evidence,
-    executive::Outcome,
-    planner::{self, ToolInfo},
-    ports::Adopted,
-    reflection::{Finished, Lesson, reflect, shareable_terms},
-    trace::Trace,
+    TwinError,
+    execution::Execution,
+    outcome::Outcome,
+    reflection::{Finished, Lesson, reflect},
+    vocabulary::{known_words, spoken_words},
 };
 
-/// What `outcome` teaches, if anything. `household` are the twins of this node, which share one vote.
-pub(crate) fn reflect_on(
-    trace: &mut Trace,
-    playbook: &Adopted,
-    tools: &[ToolInfo],
-    outcome: &Outcome,
-    household: &BTreeSet<Did>,
-) -> Option<Lesson> {
-    let start = Instant::now();
-    let vocabulary = planner::known_words(tools, &playbook.state);
-    let keywords = shareable_terms(&trace.goal, &vocabulary);
-    let reading: BTreeSet<String> = tools
-        .iter()
-        .filter(|tool| tool.read_only)
-        .map(|tool| tool.name.clone())
-        .collect();
-    let finished = Finished {
-        goal: &trace.goal,
-        case: outcome
-            .case
-            .as_deref()
-            .filter(|_| outcome.judged.reached || outcome.whole),
-        failed_case: trace.failed_case.as_deref(),
-        calls: &outcome.calls,
-        templates: &outcome.templates,
-        judged: &outcome.judged,
-        teaches: outcome.whole && covers(&trace.goal, tools, outcome, &keywords),
-        vocabulary: &vocabulary,
-        spoken: &planner::spoken_words(tools.iter().map(|tool| tool.description.as_str())),
-        reading: &reading,
-    };
-    let mut lesson = reflect(&finished, &playbook.state);
-    // Each author, and each node, has one vote: repeating it would change nothing.
-    if let Ok(author) = trace.twin.did.parse::<Did>()
-        && let Some(lesson) = &mut lesson
-    {
-        let counts = &mut lesson.delta.counts;
-        counts.retain(|count| {
-            let mut speakers = playbook.state.speakers(&count.target);
-            !playbook.state.has_said(&author, count)
+impl Execution<'_> {
+    /// Publishes what the goal teaches, and gives the artifact's CID. Only a goal of which the planner was sure
+    /// teaches, since nobody has judged the others.
+    pub(crate) async fn teach(&mut self, outcome: &Outcome) -> Result<Option<String>, TwinError> {
+        let start = Instant::now();
+        // No lesson is drawn from a goal that a stop order interrupted.
+        if !self.trace.leaves_marks() || self.mind.stopped(Some(&self.trace.twin.did)).is_some() {
+            return Ok(None);
+        }
+        let lesson = self.lesson(outcome)?;
+        let (status, detail) = match (&lesson, self.analysis.sure_call()) {
+            (Some(lesson), _) => (StepStatus::Ok, lesson.critique.as_str()),
+            (None, Some(_)) => (StepStatus::Skipped, "nothing the playbook does not know"),
+            (None, None) => (
+                StepStatus::Skipped,
+                "only one call of which the planner is sure teaches",
+            ),
+        };
+        self.trace
+            .step(StepKind::Reflection, "lesson", status, detail, start);
+        match lesson {
+            Some(lesson) => self.publish(outcome, lesson).await,
+            None => Ok(None),
+        }
+    }
+
+    fn lesson(&self, outcome: &Outcome) -> Result<Option<Lesson>, TwinError> {
+        let (state, tools) = (&self.playbook.state, &self.analysis.tools);
+        let (Some(call), [executed]) = (self.analysis.sure_call(), outcome.calls.as_slice()) else {
+            return Ok(None);
+        };
+        let Some(tool) = tools
+            .iter()
+            .find(|tool| tool.name == call.tool && tool.name == executed.tool)
+        else {
+            return Ok(None);
+        };
+        let finished = Finished {
+            goal: &self.trace.goal,
+            call,
+            only_reads: tool.read_only && self.trace.attachments.is_empty(),
+            failure: executed.result.as_ref().err(),
+            is_completed: outcome.is_completed(),
+            case: self.analysis.case(),
+            vocabulary: &known_words(tools, state),
+            spoken: &spoken_words(tools.iter().map(|tool| tool.description.as_str())),
+        };
+        let (Some(mut lesson), Ok(author)) = (
+            reflect(&finished, state),
+            self.trace.twin.did.parse::<Did>(),
+        ) else {
+            return Ok(None);
+        };
+        // Each author, and each node, has one vote: repeating it would change nothing.
+        let twins = self.mind.twins()?;
+        let household: BTreeSet<Did> = twins
+            .iter()
+            .filter_map(|twin| twin.did.parse().ok())
+            .collect();
+        lesson.delta.counts.retain(|count| {
+            let mut speakers = state.speakers(&count.target);
+            !state.has_said(&author, count)
                 && !speakers.any(|other| *other != author && household.contains(other))
         });
+        Ok(Some(lesson).filter(|lesson| !lesson.delta.is_empty()))
     }
-    let lesson = lesson.filter(|lesson| !lesson.delta.is_empty());
-    let (status, detail) = match &lesson {
-        Some(lesson) => (StepStatus::Ok, lesson.critique.clone()),
-        None => (
-            StepStatus::Skipped,
-            "nothing the playbook does not know".to_owned(),
-        ),
-    };
-    trace.step(StepKind::Reflection, "lesson", status, &detail, start);
-    lesson
-}
 
-impl Mind {
     /// Signs `lesson` and gives it to the swarm. The CID of its artifact, unless that failed.
-    pub(crate) async fn publish(
-        &self,
-        trace: &mut Trace,
-        (playbook, tools): (&Adopted, &[ToolInfo]),
+    async fn publish(
+        &mut self,
         outcome: &Outcome,
         lesson: Lesson,
     ) -> Result<Option<String>, TwinError> {
-        let start = Instant::now();
-        let identity = self.inner.keys.twin(&trace.twin.twin_id, &trace.twin.did)?;
-        let has_memories = self.store().memory_count(&trace.twin.twin_id)? > 1;
-        let evidence = evidence::gather(
-            &trace.goal,
-            (playbook, tools, has_memories),
-            outcome,
-            &lesson,
-            identity.did(),
-        );
+        let (start, twin) = (Instant::now(), &self.trace.twin);
+        let identity = self.mind.keys().twin(&twin.twin_id, &twin.did)?;
         let artifact = Artifact {
-            twin_id: trace.twin.twin_id.clone(),
-            base: playbook.head,
+            twin_id: twin.twin_id.clone(),
+            base: self.playbook.head,
             critique: lesson.critique,
             delta: lesson.delta,
-            evidence,
+            evidence: Evidence {
+                status: if outcome.is_completed() {
+                    "completed"
+                } else {
+                    "failed"
+                }
+                .to_owned(),
+                steps: 1,
+                tools: outcome.calls.iter().map(|call| call.tool.clone()).collect(),
+                ..Evidence::default()
+            },
             timestamp: now_ms(),
             nonce: Uuid::new_v4().to_string(),
         };
-        let signed = Verified::sign(&identity, artifact)?;
-        match self.inner.collective.publish(signed).await {
-            Ok(cid) => {
-                let cid = cid.to_string();
-                let detail = format!("signed by {}", identity.did());
-                trace.published(&cid, &detail, start).await?;
-                Ok(Some(cid))
-            }
-            Err(error) => {
-                let detail = error.to_string();
-                trace.step(
-                    StepKind::Artifact,
-                    "artifact",
-                    StepStatus::Failed,
-                    &detail,
-                    start,
-                );
-                Ok(None)
-            }
-        }
+        let published = self
+            .mind
+            .inner
+            .collective
+            .publish(Verified::sign(&identity, artifact)?)
+            .await;
+        let (name, status, detail) = match &published {
+            Ok(cid) => (
+                cid.to_string(),
+                StepStatus::Ok,
+                format!("signed by {}", identity.did()),
+            ),
+            Err(error) => ("artifact".to_owned(), StepStatus::Failed, error.to_string()),
+        };
+        self.trace
+            .step(StepKind::Artifact, &name, status, &detail, start);
+        Ok(published.ok().map(|cid| cid.to_string()))
     }
 }

@@ -3,30 +3,32 @@
 //! Start reading at [`executive`]. What the mind needs from the rest of the node it names as small
 //! traits in [`ports`]; neither libp2p nor wasm is in its dependency tree.
 
-mod about;
 mod acts;
 pub mod actuator;
 mod addressing;
 mod appointments;
-mod conditional;
+pub mod cases;
 pub mod context;
 mod conversation;
+mod embeddings;
 pub mod emotion;
 mod engines;
 mod error;
-mod evidence;
+mod execution;
 pub mod executive;
 mod feelings;
-mod fits;
 mod guest;
 mod halt;
+mod intents;
 mod judging;
 mod lesson;
 mod mind;
+mod outcome;
 mod permission;
-pub mod planner;
+mod planners;
 pub mod ports;
-pub mod reflection;
+mod questions;
+mod reflection;
 mod results;
 mod scheduled;
 mod shortlist;
@@ -35,14 +37,14 @@ mod talk;
 mod thinking;
 mod trace;
 pub mod twins;
-mod understood;
+mod understanding;
 mod usage;
+pub mod vocabulary;
 
 pub use engines::Engine;
 pub use error::TwinError;
 pub use guest::Guest;
 pub use halt::{StopOrders, Stopped};
 pub use mind::{Mind, MindConfig, event_now};
-pub use pagi_memory::lexical;
 pub use thinking::InferError;
 pub use usage::UsageMeter;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use cid::Cid;
-use pagi_api::now_ms;
+use pagi_api::{now_ms, tools::ToolInfo};
 use pagi_identity::KeyStore;
 use pagi_memory::Memory;
 use pagi_messages::{Event, EventType, event::from_unix_ms};
@@ -21,11 +21,12 @@ use uuid::Uuid;
 
 use crate::{
     Engine, StopOrders, UsageMeter,
+    embeddings::Embeddings,
     error::TwinError,
     feelings::Feelings,
-    fits::Requests,
-    planner::{KnownCase, ToolInfo},
+    planners::Planners,
     ports::{Adopted, Collective, Tools},
+    questions::OpenQuestions,
 };
 
 /// How a mind is set up.
@@ -73,8 +74,8 @@ pub(crate) struct Inner {
     /// How much the models were used.
     pub(crate) usage: UsageMeter,
     memory: Memory,
-    /// Embeddings of the tools' example requests and descriptions.
-    pub(crate) requests: Requests,
+    pub(crate) planners: Planners,
+    pub(crate) questions: OpenQuestions,
     /// The cached classifier of feelings.
     pub(crate) feelings: Feelings,
 }
@@ -96,6 +97,7 @@ impl Mind {
         let stop_orders = StopOrders::open(store.clone())?;
         let permissions = Permissions::new(store.clone(), config.permission);
         let memory = Memory::new(store.clone(), config.models.clone());
+        let planners = Planners::new(Embeddings::new(config.models.clone()));
         let usage = UsageMeter::new(store.clone());
         for twin in store.list_twins()? {
             keys.finish_rotation(&twin.twin_id, &twin.did)?;
@@ -116,7 +118,8 @@ impl Mind {
             stops: tokio::sync::broadcast::Sender::new(16),
             usage,
             feelings: Feelings::default(),
-            requests: Requests::default(),
+            planners,
+            questions: OpenQuestions::default(),
         };
         Ok(Self {
             inner: Arc::new(inner),
@@ -205,19 +208,6 @@ impl Mind {
         tools.sort_by(|a, b| a.name.cmp(&b.name));
         tools
     }
-}
-
-/// The cases of a playbook as the planner takes them.
-pub(crate) fn known_cases(adopted: &Adopted) -> Vec<KnownCase> {
-    adopted
-        .state
-        .cases()
-        .map(|(case, tally)| KnownCase {
-            case: case.clone(),
-            helpful: tally.helpful,
-            harmful: tally.harmful,
-        })
-        .collect()
 }
 
 /// An event with the current time and a fresh id.

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use pagi_api::{
     approvals::{AnswerApproval, Approval, ApprovalState, Origin},
-    goal::{PlannedStep, Progress, SPAN_TARGET},
+    goal::{Progress, SPAN_TARGET},
 };
 use pagi_permission::{Permission, Risk, Wanted, draft};
 use pagi_policy::Verdict;
@@ -12,12 +12,8 @@ use serde_json::Value;
 
 use crate::{
     Mind, TwinError,
-    executive::Stop,
-    planner::{
-        self,
-        answer::{CallFailure, Judged},
-    },
-    ports::{Adopted, SCHEDULE_GOAL},
+    outcome::Stop,
+    ports::{Adopted, CallFailure},
     trace::Trace,
 };
 
@@ -42,7 +38,7 @@ fn is_ordered_reply(trace: &Trace, call: &Approval) -> bool {
     let mut senders = inboxes.flatten().map(|message| &message["from"]).peekable();
     let mut fields = call.parameters.as_object().into_iter().flatten();
     call.tool == SEND
-        && planner::orders_reply(&trace.goal)
+        && trace.orders_reply
         && trace.results_of(SEND).next().is_none()
         && fields.all(|(name, value)| {
             value.is_null() || ["to_did", "body", "thid", "from_twin_id"].contains(&name.as_str())
@@ -154,20 +150,36 @@ impl Mind {
         // What other nodes may call is set in `[work] tools`.
         let rule = rule.or(trace.guest.as_ref().map(|_| true));
         if matches!(trace.origin, Origin::User | Origin::Schedule) && wanted.risk != Risk::Reads {
-            wanted.is_named = self
-                .tells_all(&trace.twin.twin_id, &trace.goal, parameters)
-                .await;
-            wanted.is_ordered = wanted.is_named
-                && planner::orders_call(&trace.goal, tool, parameters)
-                || is_ordered_reply(trace, &call)
-                || tool == SCHEDULE_GOAL && trace.ordered_schedule.as_ref() == Some(parameters);
-            // An order in a goal authorises one call only, and none in an unattended run.
-            wanted.is_ordered &= trace.origin == Origin::User && !trace.has_called(tool);
+            // The planner takes every argument from the user's words; a model may make one up.
+            wanted.is_named = trace.planned_call.is_some()
+                || self
+                    .tells_all(&trace.twin.twin_id, &trace.goal, parameters)
+                    .await;
+            // An order in a goal authorises one call of a model only, and none in an unattended run.
+            let orders = || {
+                wanted.is_named
+                    && trace.planner.orders(
+                        &trace.goal,
+                        tool,
+                        parameters,
+                        &jiff::ZonedDateTime::now(),
+                    )
+            };
+            let of_model =
+                || (orders() || is_ordered_reply(trace, &call)) && !trace.has_called(tool);
+            wanted.is_ordered =
+                trace.origin == Origin::User && trace.planned_call.unwrap_or_else(of_model);
         }
         // A visitor's words are outside text, so that neither the mode `auto` nor "remember" acts on them.
         wanted.after_outside_text |= trace.origin == Origin::Visitor;
-        self.enforce(call, self.permissions().evaluate(rule, wanted))
-            .await
+        // Not even the mode `auto` acts on words of which the planner does not know each one.
+        let is_guess =
+            trace.planned_call == Some(false) && wanted.risk == Risk::Acts && trace.guest.is_none();
+        let decision = match is_guess {
+            true => self.permissions().evaluate_guess(&call, wanted)?,
+            false => self.permissions().evaluate(rule, wanted),
+        };
+        self.enforce(call, decision).await
     }
 
     /// A tool name that a model made up could contain the user's words, so only real names are traced.
@@ -256,31 +268,5 @@ impl Mind {
             }),
             _ => Err(denied(format!("`{}` was not approved", settled.tool))),
         })
-    }
-
-    /// Holds a call that was only guessed from the goal for the user's approval; `None` if a rule allows it.
-    pub(crate) async fn hold_guess(
-        &self,
-        trace: &mut Trace,
-        step: &PlannedStep,
-    ) -> Result<Option<Judged>, TwinError> {
-        let (call, wanted) = self.draft_in_goal(trace, &step.tool, &step.parameters);
-        let decision = self.permissions().evaluate_guess(&call, wanted)?;
-        let output = match self.enforce(call, decision).await? {
-            Ok(None) => return Ok(None),
-            Ok(Some(approval)) => {
-                trace.approvals.push(approval);
-                format!(
-                    "`{}` would do this. It may change things, so it waits for your word.",
-                    step.tool
-                )
-            }
-            Err(why) => format!("Not done: {why}."),
-        };
-        Ok(Some(Judged {
-            reached: false,
-            output,
-            contributed: Vec::new(),
-        }))
     }
 }

@@ -4,16 +4,35 @@
 use std::sync::Arc;
 
 use cid::Cid;
+use pagi_api::tools::ToolInfo;
 use pagi_macros::dyn_async;
 use pagi_messages::{Did, Verified};
 pub use pagi_permission::{CallFacts, Risk};
 use pagi_playbook::{Artifact, State};
 use serde_json::Value;
 
-use crate::planner::{ToolInfo, answer::CallFailure};
+pub use pagi_planner::SCHEDULE_GOAL;
 
-/// The tool that makes a schedule.
-pub const SCHEDULE_GOAL: &str = "schedule_goal";
+/// The tool that sets a reminder.
+pub const SET_REMINDER: &str = "set_reminder";
+/// The tool that lists the reminders.
+pub const LIST_REMINDERS: &str = "list_reminders";
+/// The tool that cancels a reminder.
+pub const CANCEL_REMINDER: &str = "cancel_reminder";
+/// The tool that searches the twin's notes.
+pub const RECALL: &str = "recall";
+/// The tool that keeps a note.
+pub const REMEMBER: &str = "remember";
+
+/// Why a call failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct CallFailure {
+    /// A short stable name: `timeout`, `unreachable`, `refused`, …
+    pub kind: String,
+    /// One line for a person.
+    pub message: String,
+}
 
 /// The tools of the node.
 #[dyn_async]
@@ -49,14 +68,14 @@ pub trait Tools: Send + Sync {
     /// Whether a call of this tool sends its parameters off the node.
     fn leaves_node(&self, name: &str) -> bool;
 
-    /// Splits `goal` into when and what, if it asks for something to be done later.
-    fn split_for_later(&self, _goal: &str) -> Option<(String, String)> {
-        None
+    /// Whether this tool signs, publishes or speaks to the whole swarm, so that a goal has to ask for it outright.
+    fn needs_outright_request(&self, _name: &str) -> bool {
+        false
     }
 
-    /// The appointment that `goal` asks to make, if it does.
-    fn appointment(&self, _goal: &str) -> Option<pagi_api::schedules::Appointment> {
-        None
+    /// Whether this is one of the node's own tools whose result is a [`pagi_api::goal::ToolReply`].
+    fn replies_in_words(&self, _name: &str) -> bool {
+        false
     }
 
     /// Further tools of `twin_id` that only a language model can use.

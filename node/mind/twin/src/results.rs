@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde_json::{Value, json};
 
-use crate::planner::ToolInfo;
+use pagi_api::tools::ToolInfo;
 
 /// The tool that a model calls to read more of a result.
 pub(crate) const READ_MORE: &str = "read_more";

@@ -1,18 +1,15 @@
-//! Which tools a model is shown when all of them would fill its context. Pure.
+//! Which tools a model is shown when all of them would fill its context.
 
-use std::{collections::BTreeMap, sync::LazyLock};
+use std::collections::BTreeMap;
 
+use pagi_api::tools::ToolInfo;
 use pagi_inference::offered_tokens;
-use regex::Regex;
+use pagi_memory::lexical::{Bm25, term_set};
+use pagi_model::{ModelFault, Vector};
+use pagi_planner::{describe, literals_in_words};
 use serde_json::{Value, json};
 
-use crate::{
-    lexical::{Bm25, term_set},
-    planner::{
-        ToolInfo,
-        slots::{in_words, pattern},
-    },
-};
+use crate::{embeddings::Embeddings, vocabulary::parameter_words};
 
 /// The tool with which a model finds the others.
 pub(crate) const SEARCH: &str = "search_tools";
@@ -32,22 +29,52 @@ const WORDS: f64 = 0.2;
 /// but not the operation.
 const SIBLING: f64 = 0.5;
 
-static SENTENCE_END: LazyLock<Regex> = LazyLock::new(|| pattern(r"\.\s|\n\s*\n"));
-
-static FILE_NAME: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"[\w/-]*\w\w\.([a-z]\w{1,4})\b(/\S*)?"));
-
 /// `goal` with addresses and file names replaced by their kinds, which is how tool descriptions refer to them.
-pub(crate) fn plain(goal: &str) -> String {
-    let kind = |found: &regex::Captures<'_>| match &found[1] {
-        ending if found.get(2).is_some() || ["com", "org", "net"].contains(&ending) => {
+fn plain(goal: &str) -> String {
+    let kind = |word: &str| match word.trim_end_matches(['.', ',', '?', '!']).rsplit_once('.') {
+        _ if word.contains("://") => "a web page URL".to_owned(),
+        Some((_, ending)) if ending.contains('/') || ["com", "org", "net"].contains(&ending) => {
             "a web page URL".to_owned()
         }
-        ending => format!("a {ending} file"),
+        Some((_, ending)) if literals_in_words(word) != word => format!("a {ending} file"),
+        _ => word.to_owned(),
     };
-    FILE_NAME
-        .replace_all(&in_words(goal, |_| true), kind)
-        .into_owned()
+    literals_in_words(
+        &goal
+            .split_whitespace()
+            .map(kind)
+            .collect::<Vec<_>>()
+            .join(" "),
+    )
+}
+
+/// `tools`, the best for `goal` first: ranked by words, and by meaning if an embedding model is installed.
+pub(crate) async fn ranked<'a>(
+    embeddings: &Embeddings,
+    goal: &str,
+    tools: &'a [ToolInfo],
+) -> Vec<&'a ToolInfo> {
+    let likeness = async {
+        embeddings.model().ok_or(None)?;
+        let descriptions: Vec<String> = tools
+            .iter()
+            .map(|tool| describe(&tool.name, &tool.description))
+            .collect();
+        let descriptions = embeddings.cached(&descriptions).await?;
+        let wanted = embeddings.uncached(&[goal.to_owned(), plain(goal)]).await?;
+        let closest = |own: &Vector| {
+            wanted
+                .iter()
+                .map(|one| own.likeness(one))
+                .fold(-1.0, f32::max)
+        };
+        Ok::<Vec<f32>, Option<ModelFault>>(descriptions.iter().map(closest).collect())
+    };
+    let likeness = likeness.await;
+    if let Err(Some(error)) = &likeness {
+        tracing::warn!(%error, "tools are chosen by their words alone");
+    }
+    rank(goal, tools, &likeness.unwrap_or_default())
 }
 
 fn server(tool: &ToolInfo) -> Option<&str> {
@@ -59,7 +86,7 @@ fn server(tool: &ToolInfo) -> Option<&str> {
 pub(crate) fn rank<'a>(goal: &str, tools: &'a [ToolInfo], likeness: &[f32]) -> Vec<&'a ToolInfo> {
     let parameters: Vec<String> = tools
         .iter()
-        .map(|tool| crate::planner::parameter_words(&tool.parameters))
+        .map(|tool| parameter_words(&tool.parameters))
         .collect();
     let index = Bm25::new(tools.iter().zip(&parameters).map(|(tool, parameters)| {
         let examples = tool.examples.iter().map(|one| (one.request.as_str(), 0.05));
@@ -176,10 +203,13 @@ fn shortened(tool: &ToolInfo, detail: Detail) -> ToolInfo {
         Detail::Named => String::new(),
         Detail::Described => clipped(&tool.description, 300),
         _ => clipped(
-            SENTENCE_END
-                .split(tool.description.trim())
-                .next()
-                .unwrap_or_default(),
+            (tool
+                .description
+                .trim()
+                .split("\n\n")
+                .flat_map(|paragraph| paragraph.split(". "))
+                .next())
+            .unwrap_or_default(),
             70,
         ),
     };

@@ -3,26 +3,29 @@
 use pagi_api::goal::{
     BuildContext, BuiltContext, InferRequest, InferResponse, Plan, PlanRequest, SuggestedCall,
 };
+use pagi_api::tools::ToolInfo;
 use pagi_inference::{ChatModel, ModelError, Question, attachments};
+use pagi_memory::lexical::{Bm25, term_set};
 use pagi_messages::EventType;
+use pagi_planner::{Understanding, add_own_did};
 use pagi_playbook::Playbook;
 use pagi_policy::Subject;
 use pagi_store::Role;
 use serde_json::json;
 
 use crate::{
+    cases::known_cases,
     context::{self, Material, Told},
     conversation::opening,
     error::TwinError,
     guest::Guest,
-    lexical::{Bm25, term_set},
-    mind::{Mind, event_now, known_cases},
-    planner::{self, Knowledge, ToolInfo, filling::with_own_did, parts},
+    intents::Intent,
+    mind::{Mind, event_now},
     twins::{check_goal, elapsed_ms},
 };
 
 /// The name of the engine that needs no model.
-const PLANNER: &str = "planner";
+pub(crate) const PLANNER: &str = "planner";
 
 /// Why `POST /infer` gave no answer.
 #[derive(Debug, thiserror::Error)]
@@ -106,7 +109,7 @@ impl Mind {
             founding: &founding,
             tools: &tools,
             memories,
-            cases: &known_cases(&adopted),
+            cases: &known_cases(&adopted.state),
             bullets: adopted
                 .state
                 .bullets()
@@ -115,30 +118,6 @@ impl Mind {
             emotion: (emotional && guest.is_none()).then_some(&emotion),
             for_model,
         }))
-    }
-
-    /// A hint that names a tool that could help with the goal, and how the user can allow it.
-    pub(crate) async fn could(
-        &self,
-        twin_id: &str,
-        goal: &str,
-        knowledge: &Knowledge<'_>,
-    ) -> Result<Option<String>, TwinError> {
-        if parts::asks_to_forget(goal) || parts::is_not_to_be_kept(goal) {
-            return Ok(None);
-        }
-        let tools = self.inner.tools.withheld(twin_id).await;
-        let Some(tool) = planner::withheld(goal, knowledge, &tools) else {
-            return Ok(None);
-        };
-        let of = match self.store().list_twins()?.as_slice() {
-            [_] => String::new(),
-            _ => format!(" --twin {twin_id}"),
-        };
-        Ok(Some(format!(
-            "`{tool}` may do it, but this twin may not call it yet: `pagi tool allow {tool}{of}` \
-             lets it"
-        )))
     }
 
     /// Plans a goal without running it.
@@ -155,38 +134,22 @@ impl Mind {
                 .map_or(Ok(()), |stop| Err(TwinError::Stopped(stop)))?,
         }
         let adopted = self.inner.collective.playbook();
-        let tools = self.catalog(twin_id.unwrap_or_default()).await;
-        let has_memories = match twin_id {
-            Some(twin_id) => self.store().memory_count(twin_id)? > 0,
-            None => false,
-        };
-        let cases = known_cases(&adopted);
-        let tally = |name: &str| {
-            let tally = adopted.state.tally(&format!("tool:{name}"));
-            (tally.helpful, tally.harmful)
-        };
-        let mut knowledge = Knowledge {
-            tools: &tools,
-            cases: &cases,
-            tool_tally: &tally,
-            has_memories,
-            fits: None,
-        };
-        let fits = self.fits(twin_id, &request.goal, &knowledge).await?;
-        knowledge.fits = fits.as_ref();
-        let mut plan = planner::plan_whole(&request.goal, &knowledge);
+        let asked = (twin_id.unwrap_or_default(), request.goal.as_str());
+        let analysis = self.analyse(asked, &adopted.state, |_| true, None).await?;
+        let mut plan = analysis.plan(asked.1, asked.0);
+        // A plan holds only calls of tools that would be made; a question to the user is among what is missing.
+        let is_sure = matches!(analysis.understanding, Some(Understanding::Sure(_)));
+        plan.steps
+            .retain(|step| is_sure && Intent::named(&step.tool).is_none());
+        if is_sure && plan.steps.is_empty() {
+            plan.missing
+                .push("the twin answers this by itself, without a tool".to_owned());
+        }
         if let Some(twin_id) = twin_id {
             let did = self.require(twin_id)?.did;
             for step in &mut plan.steps {
-                if let Some(tool) = tools.iter().find(|tool| tool.name == step.tool) {
-                    with_own_did(tool, &mut step.parameters, &did);
-                }
+                add_own_did(&step.tool, &mut step.parameters, &did);
             }
-        }
-        if let Some(twin_id) = twin_id.filter(|_| plan.steps.is_empty())
-            && let Some(hint) = self.could(twin_id, &request.goal, &knowledge).await?
-        {
-            plan.missing = vec![hint];
         }
         let mut event = event_now(
             EventType::PlanCreated,

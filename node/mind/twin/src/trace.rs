@@ -1,12 +1,12 @@
 //! The record of a running goal: its steps, its events and audit entries, and its watcher.
 
-use std::time::Instant;
+use std::{sync::Arc, time::Instant};
 
 use pagi_api::{
     approvals::{Approval, Origin},
     goal::{
         Attachment, BuildContext, GoalRequest, GoalStatus, Interaction, Plan, Progress,
-        ProgressSink, Step, StepKind, StepStatus,
+        ProgressSink, Source, Step, StepKind, StepStatus,
     },
     now_text,
     schedules::Budget,
@@ -15,6 +15,7 @@ use pagi_inference::{ModelError, Turn};
 use pagi_memory::with_entry;
 use pagi_messages::{Event, EventType};
 use pagi_permission::private::shown;
+use pagi_planner::{Planner, in_words};
 use pagi_policy::Refusal;
 use pagi_store::{AuditRecord, Batch, MemoryKind, Role, TwinRecord};
 use serde_json::{Value, json};
@@ -24,15 +25,14 @@ use crate::{
     context::Told,
     emotion::Feeling,
     error::TwinError,
-    executive::since,
-    guest::Guest,
+    guest::{Guest, may_call},
+    intents::Intent,
     mind::{Mind, event_now},
-    planner::{
-        answer::{CallFailure, Judged, words},
-        parts::is_not_to_be_kept,
-    },
-    ports::{Adopted, SCHEDULE_GOAL},
-    twins::remember,
+    outcome::Outcome,
+    ports::{Adopted, CallFailure, REMEMBER},
+    thinking::PLANNER,
+    twins::elapsed_ms,
+    understanding::Analysis,
     usage::Cutoff,
 };
 
@@ -76,25 +76,26 @@ pub(crate) struct Trace {
     pub(crate) awaited: Option<u64>,
     pub(crate) progress: Option<ProgressSink>,
     pub(crate) engine: String,
-    pub(crate) fallback: Option<String>,
-    pub(crate) case: Option<String>,
-    pub(crate) failed_case: Option<String>,
     /// The calls made so far: engine, tool, parameters and what came of them.
     made: Vec<(u8, String, Value, Result<Value, CallFailure>)>,
     /// The number of the current attempt; goes up when another engine takes over.
     go: u8,
     /// The goal asks not to be kept.
-    unkept: bool,
+    pub(crate) is_off_the_record: bool,
     playbook: String,
     steps: Vec<Step>,
     /// A model was shown a result that others may have written.
     pub(crate) read_outside_text: bool,
     /// The feeling that the user shows in the goal.
     pub(crate) feeling: Option<Feeling>,
-    /// The answer only repeats notes.
-    pub(crate) only_repeats: bool,
-    /// The parameters of the schedule that the goal itself orders.
-    pub(crate) ordered_schedule: Option<Value>,
+    /// It asks for a report only if a limit is passed, and none was.
+    pub(crate) is_quiet: bool,
+    /// Knows which words order which tool.
+    pub(crate) planner: Arc<Planner>,
+    /// While the planner makes a call: whether the user's words order it.
+    pub(crate) planned_call: Option<bool>,
+    /// It orders an answer to the messages in the inbox.
+    pub(crate) orders_reply: bool,
     /// Calls that wait for the user.
     pub(crate) approvals: Vec<Approval>,
     start: Instant,
@@ -105,10 +106,10 @@ impl Trace {
     pub(crate) async fn start(
         mind: &Mind,
         twin: TwinRecord,
-        request: GoalRequest,
-        guest: Option<Guest>,
+        (request, guest): (GoalRequest, Option<Guest>),
+        analysis: &Analysis,
         playbook: &Adopted,
-        progress: Option<ProgressSink>,
+        (progress, start): (Option<ProgressSink>, Instant),
     ) -> Result<Self, TwinError> {
         let GoalRequest {
             goal,
@@ -118,7 +119,7 @@ impl Trace {
             attachments,
             conversation: _,
         } = request;
-        let unkept = is_not_to_be_kept(&goal);
+        let unkept = analysis.may_be(Intent::OffTheRecord);
         let shown = if unkept { NOT_KEPT } else { &goal };
         let about = |event: Event| Batch::new().event(event.about_twin(&twin.twin_id));
         let kind = EventType::GoalReceived;
@@ -144,11 +145,7 @@ impl Trace {
             awaited: None,
             budget,
             tokens: 0,
-            origin: if guest.is_some() {
-                Origin::Peer
-            } else {
-                origin
-            },
+            origin,
             attended,
             twin,
             goal,
@@ -157,30 +154,26 @@ impl Trace {
             engine: thinker.name().to_owned(),
             thinker,
             attachments,
-            fallback: None,
-            case: None,
-            failed_case: None,
             made: Vec::new(),
             go: 0,
             read_outside_text: false,
-            unkept,
+            is_off_the_record: unkept,
             playbook: playbook.head.to_string(),
             steps: Vec::new(),
             feeling: None,
-            only_repeats: false,
-            ordered_schedule: None,
+            is_quiet: false,
+            planner: analysis.planner.clone(),
+            planned_call: None,
+            orders_reply: false,
             approvals: Vec::new(),
-            start: Instant::now(),
+            start,
         })
     }
 
     /// Whether the goal may cause a call of `tool`; the twin's grants are another matter.
     pub(crate) fn may_call(&self, tool: &str) -> bool {
-        let guest = self.guest.as_ref();
-        guest.is_none_or(|guest| guest.tools.contains(tool))
-            && (tool != SCHEDULE_GOAL || self.leaves_marks() || self.origin == Origin::Visitor)
-            // Messages need the right to read, which a visitor may not have.
-            && (tool != "didcomm_get_inbox" || self.origin != Origin::Visitor)
+        may_call(self.origin, self.guest.as_ref(), tool)
+            && !(self.is_off_the_record && tool == REMEMBER)
     }
 
     /// Whether it may leave memories, a mood, lessons and schedules behind.
@@ -260,7 +253,7 @@ impl Trace {
             detail: detail.to_owned(),
             input,
             output,
-            duration_ms: since(start),
+            duration_ms: elapsed_ms(start),
         };
         if let Some(sink) = &self.progress {
             let _ = sink.try_send(Progress::Step(step.clone()));
@@ -320,10 +313,10 @@ impl Trace {
 
     pub(crate) async fn planned(&mut self, plan: &Plan, start: Instant) -> Result<(), TwinError> {
         let tools: Vec<&str> = plan.steps.iter().map(|step| step.tool.as_str()).collect();
-        let (status, mut detail) = if tools.is_empty() {
-            (StepStatus::Failed, plan.missing.join("; "))
-        } else {
-            (StepStatus::Ok, tools.join(", then "))
+        let (status, mut detail) = match (tools.is_empty(), plan.missing.is_empty()) {
+            (true, _) => (StepStatus::Failed, "no tool".to_owned()),
+            (false, true) => (StepStatus::Ok, tools.join(", then ")),
+            (false, false) => (StepStatus::Ok, format!("in doubt: {}", tools.join(", "))),
         };
         if let Some(case) = &plan.case {
             detail.push_str(&format!(" (learned: {case})"));
@@ -332,11 +325,12 @@ impl Trace {
             detail.push_str(&format!("; looking for {condition}"));
         }
         let output = serde_json::to_value(&plan.steps).unwrap_or_default();
+        // The arguments are logged with each call, as far as they may be.
+        let steps: Vec<Value> = tools.iter().map(|tool| json!({"tool": tool})).collect();
         let event = event_now(
             EventType::PlanGenerated,
             "planner",
-            json!({"steps": output, "case": plan.case, "condition": plan.condition,
-                   "missing": plan.missing}),
+            json!({"steps": steps, "case": plan.case, "condition": plan.condition}),
         )
         .about_twin(&self.twin.twin_id);
         self.mind.store().append_event(event).await?;
@@ -365,7 +359,7 @@ impl Trace {
             EventType::ToolExecuted,
             "gateway",
             json!({"tool": tool, "parameters": shown(tool, &parameters), "status": verdict,
-                   "result": shown(tool, &output), "duration_ms": since(start)}),
+                   "result": shown(tool, &output), "duration_ms": elapsed_ms(start)}),
         )
         .about_twin(twin_id)
         .about(tool);
@@ -462,7 +456,7 @@ impl Trace {
         let event = event_now(
             EventType::InferenceCompleted,
             "inference",
-            json!({"model": model, "calls": calls, "tokens": tokens, "duration_ms": since(start),
+            json!({"model": model, "calls": calls, "tokens": tokens, "duration_ms": elapsed_ms(start),
                 "first_token_ms": turn.first_token.map(|time| time.as_millis() as u64)}),
         )
         .about_twin(&self.twin.twin_id);
@@ -481,7 +475,7 @@ impl Trace {
         let event = event_now(
             EventType::InferenceCompleted,
             "inference",
-            json!({"model": model, "error": error, "duration_ms": since(start)}),
+            json!({"model": model, "error": error, "duration_ms": elapsed_ms(start)}),
         )
         .about_twin(&self.twin.twin_id);
         self.mind.store().append_event(event).await?;
@@ -495,73 +489,80 @@ impl Trace {
         Ok(())
     }
 
-    pub(crate) fn answered(&mut self, judged: &Judged) {
-        let start = Instant::now();
-        let status = if judged.reached {
-            StepStatus::Ok
-        } else {
-            StepStatus::Failed
+    pub(crate) fn answered(&mut self, outcome: &Outcome) {
+        let status = match outcome.status {
+            GoalStatus::Failed | GoalStatus::Refused => StepStatus::Failed,
+            GoalStatus::Completed | GoalStatus::Unsure | GoalStatus::Waiting => StepStatus::Ok,
         };
-        let first = judged.output.lines().next().unwrap_or_default().to_owned();
-        self.step(StepKind::Answer, "answer", status, &first, start);
+        let first = outcome.output.lines().next().unwrap_or_default();
+        self.step(StepKind::Answer, "answer", status, first, Instant::now());
     }
 
-    pub(crate) async fn published(
-        &mut self,
-        cid: &str,
-        detail: &str,
-        start: Instant,
-    ) -> Result<(), TwinError> {
-        self.step(StepKind::Artifact, cid, StepStatus::Ok, detail, start);
-        Ok(())
-    }
-
-    /// Ends a refused goal: audited, remembered, no artifact.
-    pub(crate) async fn refused(self, refusal: Refusal) -> Result<Interaction, TwinError> {
-        let twin_id = self.twin.twin_id.clone();
-        self.mind.log_refusal(Some(&twin_id), &refusal).await?;
+    /// Audits a refusal, and gives the goal's outcome.
+    pub(crate) async fn refused(&self, refusal: &Refusal) -> Result<Outcome, TwinError> {
+        self.mind
+            .log_refusal(Some(&self.twin.twin_id), refusal)
+            .await?;
         let output = format!("{}\nReason: {}", refusal.response, refusal.explanation);
-        self.finish(GoalStatus::Refused, output, None).await
+        Ok(Outcome {
+            engine: Some(self.engine.clone()),
+            ..Outcome::new(GoalStatus::Refused, output)
+        })
     }
 
     /// Ends a goal. The answer is remembered, unless it is a guest's or only says why there is none.
     pub(crate) async fn finish(
         self,
-        status: GoalStatus,
-        output: String,
+        outcome: Outcome,
+        case: Option<String>,
         artifact_cid: Option<String>,
     ) -> Result<Interaction, TwinError> {
-        let twin_id = self.twin.twin_id.clone();
-        if status != GoalStatus::Completed {
+        let (twin_id, status) = (self.twin.twin_id.clone(), outcome.status);
+        if matches!(status, GoalStatus::Failed | GoalStatus::Refused) {
             tracing::Span::current().record("otel.status_code", "error");
         }
-        if self.leaves_marks() && !self.unkept && status != GoalStatus::Failed {
-            let is_echo = self.only_repeats || status == GoalStatus::Refused;
+        if self.leaves_marks() && !self.is_off_the_record && status != GoalStatus::Failed {
+            let repeats_note = |source: &Source| match source {
+                Source::Tool { name } => name == REMEMBER,
+                source => matches!(source, Source::Note { .. }),
+            };
+            let is_echo = !outcome.is_completed() || outcome.sources.iter().any(repeats_note);
             let kind = if is_echo {
                 MemoryKind::Echo
             } else {
                 MemoryKind::Answer
             };
-            let batch = with_entry(Batch::new(), kind, &twin_id, Role::Assistant, &output);
+            let batch = with_entry(
+                Batch::new(),
+                kind,
+                &twin_id,
+                Role::Assistant,
+                &outcome.output,
+            );
             self.mind.store().write(batch).await?;
         }
+        let question = outcome.question.as_ref();
         let interaction = Interaction {
             goal_id: uuid::Uuid::now_v7().to_string(),
-            sources: Vec::new(),
-            choices: Vec::new(),
-            missing: Vec::new(),
+            choices: question
+                .map(|question| question.choices())
+                .unwrap_or_default(),
+            missing: question
+                .map(|question| question.missing())
+                .unwrap_or_default(),
             twin_id,
             goal: self.goal,
             status,
-            output,
+            output: outcome.output,
+            sources: outcome.sources,
             steps: self.steps,
-            engine: self.engine,
-            fallback: self.fallback,
-            case: self.case,
+            engine: outcome.engine.unwrap_or_else(|| PLANNER.to_owned()),
+            fallback: outcome.fallback,
+            case,
             playbook: self.playbook,
             artifact_cid,
             approvals: self.approvals,
-            duration_ms: since(self.start),
+            duration_ms: elapsed_ms(self.start),
         };
         if let Some(sink) = &self.progress {
             let _ = sink.try_send(Progress::Done(Box::new(interaction.clone())));
@@ -572,7 +573,7 @@ impl Trace {
 
 /// A tool's result on one line.
 pub(crate) fn summary(value: &Value) -> String {
-    let text = words(value).unwrap_or_else(|| "nothing".to_owned());
+    let text = in_words(value).unwrap_or_else(|| "nothing".to_owned());
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     if line.chars().count() <= 160 {
         line

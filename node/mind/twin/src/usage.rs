@@ -5,13 +5,12 @@ use std::{future::pending, time::Duration};
 use pagi_api::{
     approvals::{Answer, AnswerApproval, Origin},
     daily::Usage,
-    goal::{GoalStatus, Interaction},
 };
 use pagi_messages::Event;
 use pagi_store::{Batch, Store};
 use serde_json::json;
 
-use crate::{Mind, TwinError, trace::Trace};
+use crate::{Mind, TwinError, outcome::Outcome, trace::Trace};
 
 const USAGE: &str = "usage/";
 
@@ -68,11 +67,7 @@ impl Mind {
     }
 
     /// Ends a goal early, and withdraws the call that it waited for.
-    pub(crate) async fn cut_off(
-        &self,
-        trace: Trace,
-        why: Cutoff,
-    ) -> Result<Interaction, TwinError> {
+    pub(crate) async fn cut_off(&self, trace: &Trace, why: Cutoff) -> Outcome {
         if let Some(id) = trace.awaited {
             // This fails if the user has just answered.
             let _ = self
@@ -85,13 +80,9 @@ impl Mind {
                 )
                 .await;
         }
-        trace
-            .finish(
-                GoalStatus::Failed,
-                format!("The goal was ended: {why}. What tools had begun is not undone."),
-                None,
-            )
-            .await
+        Outcome::failed(format!(
+            "The goal was ended: {why}. What tools had begun is not undone."
+        ))
     }
 
     /// How much the models were used.

@@ -32,6 +32,7 @@ impl NativeTool for Calculator {
                 "properties": {
                     "expression": {
                         "type": "string",
+                        "format": "arithmetic",
                         "minLength": 1,
                         "maxLength": LONGEST,
                         "description": "The expression, for example (2 + 3) * 4 ^ 2"

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `system_monitor` | `{include?: ["cpu"\|"memory"\|"disk"\|"load"\|"processes"]}` | figures of this machine |
 //! | `calculator` | `{expression: string}` | `{expression, result}` |
-//! | `clock` | `{place?: string}` | `{date, weekday, time, utc_offset, time_zone, text}` |
+//! | `clock` | `{place?: string, date?: string}` | `{text, date, weekday}`, and the time or `days_away` |
 //!
 //! These only read. [`FetchUrl`], [`ListProcesses`] and the tools of [`Folders`] have wider access, and are
 //! registered separately.

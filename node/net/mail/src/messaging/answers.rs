@@ -20,7 +20,7 @@ use super::{ANSWER_LIFE_S, ANSWERED_UP_TO, Address, LIFE_S, MOST_MESSAGES};
 use crate::{Mail, MailError};
 
 /// Read-only tools that expose the twin's private data.
-const PRIVATE_TOOLS: [&str; 2] = ["recall", "didcomm_get_inbox"];
+const PRIVATE_TOOLS: [&str; 3] = ["recall", "list_reminders", "didcomm_get_inbox"];
 /// Longest answer to a research question, bytes.
 const MAX_FINDING: usize = 32 * 1024;
 /// How long one research question may take.

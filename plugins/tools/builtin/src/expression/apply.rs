@@ -1,10 +1,36 @@
 //! The functions an expression may call.
 
 /// The function names, sorted.
-pub(super) const FUNCTIONS: [&str; 28] = [
-    "abs", "acos", "asin", "atan", "atan2", "cbrt", "ceil", "cos", "cosh", "exp", "floor", "hypot",
-    "ln", "log", "log10", "log2", "max", "min", "pow", "round", "sign", "sin", "sinh", "sqrt",
-    "sum", "tan", "tanh", "trunc",
+pub(super) const FUNCTIONS: [&str; 29] = [
+    "abs",
+    "acos",
+    "asin",
+    "atan",
+    "atan2",
+    "cbrt",
+    "ceil",
+    "cos",
+    "cosh",
+    "exp",
+    "factorial",
+    "floor",
+    "hypot",
+    "ln",
+    "log",
+    "log10",
+    "log2",
+    "max",
+    "min",
+    "pow",
+    "round",
+    "sign",
+    "sin",
+    "sinh",
+    "sqrt",
+    "sum",
+    "tan",
+    "tanh",
+    "trunc",
 ];
 
 /// Value of a function; the error says what is wrong with its arguments.
@@ -20,6 +46,10 @@ pub(super) fn apply(name: &str, arguments: &[f64]) -> Result<f64, &'static str> 
         ("cos", [x]) => x.cos(),
         ("cosh", [x]) => x.cosh(),
         ("exp", [x]) => x.exp(),
+        ("factorial", [x]) if x.fract() == 0.0 && (0.0..=170.0).contains(x) => {
+            (1..=*x as u8).map(f64::from).product()
+        }
+        ("factorial", [_]) => return Err("it takes a whole number from 0 to 170"),
         ("floor", [x]) => x.floor(),
         ("hypot", [x, y]) => x.hypot(*y),
         ("ln", [x]) => x.ln(),

@@ -76,7 +76,7 @@ fn functions_and_constants() {
 #[test]
 fn every_listed_function_exists() {
     for name in FUNCTIONS {
-        let known = [[0.5].as_slice(), &[0.5, 0.5]]
+        let known = [[1.0].as_slice(), &[0.5, 0.5]]
             .iter()
             .any(|a| apply(name, a).is_ok());
         assert!(known, "{name}");

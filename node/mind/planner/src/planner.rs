@@ -1,0 +1,490 @@
+//! The planner for one set of tools, and its decision on one clause.
+
+use std::hash::{Hash, Hasher};
+
+use jiff::ZonedDateTime;
+use pagi_model::Vector;
+use pagi_readers::Language;
+use rustc_hash::{FxHashMap, FxHashSet, FxHasher};
+use whatlang::{Detector, Lang};
+
+use crate::{
+    arguments::{Arguments, time_value},
+    classifier::{Classifier, Comparison, Embed, Encoder, Evidence, embedded},
+    clauses::SCHEDULE_GOAL,
+    plan::{Call, Decline, Doubts},
+    request::Request,
+    schema::Kind,
+    text::{NUMBER, Token, literals_in_words, terms, tokens},
+    tool::{Profile, Role, Tool, describe},
+    topics::{self, Need, TOPICS},
+};
+
+/// Minimum probability at which a tool is taken without asking.
+const SURE: f32 = 0.8;
+/// Minimum probability at which a tool is offered as a choice.
+const POSSIBLE: f32 = 0.15;
+/// Maximum number of choices in a question.
+pub(crate) const MAX_CHOICES: usize = 3;
+/// What a lesson of the swarm adds to a tool's log odds. It can end a doubt, but not make a tool out of nothing.
+const LESSON: f32 = 1.5;
+/// Fraction of the topics that are acts in which a term must occur to be a word of any order, as "please" is.
+const ORDER_SHARE: f32 = 0.3;
+/// Maximum fraction of a request's words that examples know for its language to be looked into.
+const MAX_KNOWN_SHARE: f32 = 0.67;
+
+/// What a request is understood with, besides the tools.
+#[derive(Clone, Copy)]
+pub struct Context<'a> {
+    /// The user's date, time and time zone.
+    pub now: &'a ZonedDateTime,
+    /// Runs the model that the planner was made with.
+    pub embed: Option<Embed<'a>>,
+    /// Tools that the caller may not use. They still take part, so that their requests go to no other tool.
+    pub unavailable: &'a [String],
+    /// Tools that the swarm has learned for requests with these words.
+    pub learned: &'a [String],
+    /// A language model will work on goals for later, so these need not be understood now.
+    pub has_model: bool,
+}
+
+impl<'a> Context<'a> {
+    /// By words alone, with every tool available.
+    #[must_use]
+    pub fn at(now: &'a ZonedDateTime) -> Self {
+        Self {
+            now,
+            embed: None,
+            unavailable: &[],
+            learned: &[],
+            has_model: false,
+        }
+    }
+}
+
+/// A tool that may be meant, with what the calibration sees of it.
+#[derive(Clone, Debug, serde::Serialize)]
+pub struct Scored {
+    /// The tool's name.
+    pub tool: String,
+    /// Which network the features are for.
+    pub evidence: Evidence,
+    /// The network's inputs.
+    pub features: Vec<f32>,
+}
+
+/// What one clause is for.
+#[derive(Clone, Debug)]
+pub(crate) enum Reading {
+    /// The tool is certain; its arguments may not be.
+    Tool(Call),
+    /// The possible tools, the likeliest first.
+    Choices(Vec<Call>),
+    None(Decline),
+}
+
+/// Understands requests for a fixed set of tools.
+pub struct Planner {
+    profiles: Vec<Profile>,
+    pub(crate) classifier: Classifier,
+    /// What each topic needs.
+    needs: Vec<Need>,
+    /// The terms that any order may have.
+    order_words: FxHashSet<String>,
+}
+
+fn order_words(topics: &[(Need, Vec<String>)]) -> FxHashSet<String> {
+    let acts: Vec<_> = topics
+        .iter()
+        .filter(|(need, _)| *need == Need::Act)
+        .collect();
+    let mut counts: FxHashMap<String, f32> = FxHashMap::default();
+    for (_, texts) in &acts {
+        let used: FxHashSet<String> = texts.iter().flat_map(|text| terms(text)).collect();
+        used.into_iter()
+            .for_each(|term| *counts.entry(term).or_default() += 1.0);
+    }
+    counts.retain(|_, count| *count >= ORDER_SHARE * acts.len() as f32);
+    counts.into_keys().collect()
+}
+
+/// The texts of each tool, then of each topic.
+fn classes(tools: &[Tool], topics: &[(Need, Vec<String>)]) -> Vec<Vec<String>> {
+    let texts = |Tool { info, .. }: &Tool| {
+        let examples = info.examples.iter().filter(|_| info.name != SCHEDULE_GOAL);
+        let requests = examples.map(|example| example.request.clone());
+        [describe(&info.name, &info.description)]
+            .into_iter()
+            .chain(requests)
+            .collect()
+    };
+    tools
+        .iter()
+        .map(texts)
+        .chain(topics.iter().map(|(_, texts)| texts.clone()))
+        .collect()
+}
+
+impl Planner {
+    /// Learns from the descriptions and examples of `tools`, by their words and, given an `encoder`, by their meaning.
+    #[must_use]
+    pub fn new(tools: Vec<Tool>, encoder: Option<Encoder>) -> Self {
+        Self::with_topics(tools, TOPICS, encoder)
+    }
+
+    /// The texts whose vectors an [`Encoder`] for these tools and `topics` holds.
+    #[must_use]
+    pub fn texts_to_embed(tools: &[Tool], topics: &str) -> Vec<String> {
+        embedded(&classes(tools, &topics::parse(topics)), tools.len())
+            .flatten()
+            .collect()
+    }
+
+    /// As [`Planner::new`], with other topics than [`TOPICS`]. The calibration leaves some out to stand for unknown ones.
+    #[must_use]
+    pub fn with_topics(tools: Vec<Tool>, topics: &str, encoder: Option<Encoder>) -> Self {
+        let topics = topics::parse(topics);
+        let (order_words, classes) = (order_words(&topics), classes(&tools, &topics));
+        let needs = topics.into_iter().map(|(need, _)| need).collect();
+        let classifier = Classifier::new(&classes, tools.len(), encoder);
+        Self {
+            profiles: tools
+                .into_iter()
+                .map(|tool| Profile::new(tool, &classifier.words))
+                .collect(),
+            classifier,
+            needs,
+            order_words,
+        }
+    }
+
+    /// A hash of all that a planner learns from `tools`, to tell when a new one is needed.
+    #[must_use]
+    pub fn fingerprint(tools: &[Tool]) -> u64 {
+        let mut hasher = FxHasher::default();
+        for Tool { info, role } in tools {
+            (
+                &info.name,
+                &info.description,
+                &info.parameters,
+                info.read_only,
+                role,
+            )
+                .hash(&mut hasher);
+            for example in info.examples.iter() {
+                (&example.request, &example.parameters).hash(&mut hasher);
+            }
+        }
+        hasher.finish()
+    }
+
+    /// Whether it compares by meaning too.
+    #[must_use]
+    pub fn has_meaning(&self) -> bool {
+        self.classifier.has_meaning()
+    }
+
+    /// The tool of this name.
+    #[must_use]
+    pub fn tool(&self, name: &str) -> Option<&Tool> {
+        self.profile(name).map(|profile| &profile.tool)
+    }
+
+    pub(crate) fn profile(&self, name: &str) -> Option<&Profile> {
+        self.profiles
+            .iter()
+            .find(|profile| profile.tool.info.name == name)
+    }
+
+    /// The language of `text`, and whether the examples are in another one.
+    fn language(&self, text: &str) -> (Language, bool) {
+        let all = tokens(text);
+        let is_word = |token: &&Token| {
+            token.literal.is_none()
+                && token.term != NUMBER
+                && token.word.contains(char::is_alphabetic)
+        };
+        let words: Vec<&Token> = all.iter().filter(is_word).collect();
+        let is_known = |token: &&&Token| self.classifier.words.classes_with(&token.term) > 0;
+        let known = words.iter().filter(is_known).count() as f32 / words.len().max(1) as f32;
+        if words.is_empty() || known > MAX_KNOWN_SHARE && text.is_ascii() {
+            return (Language::English, false);
+        }
+        // Among all languages, a short English sentence with a name is often taken for a rare one.
+        let usual = [
+            Lang::Eng,
+            Lang::Deu,
+            Lang::Fra,
+            Lang::Spa,
+            Lang::Ita,
+            Lang::Nld,
+            Lang::Por,
+        ];
+        let found = match whatlang::detect_script(text) {
+            Some(whatlang::Script::Latin) => {
+                Detector::with_allowlist(usual.to_vec()).detect_lang(text)
+            }
+            _ => whatlang::detect_lang(text),
+        };
+        let language = match found {
+            Some(Lang::Deu) => Language::German,
+            Some(Lang::Fra) => Language::French,
+            Some(Lang::Spa) => Language::Spanish,
+            Some(Lang::Cmn) => Language::Chinese,
+            _ => Language::English,
+        };
+        let is_english = |token: &&&Token| self.classifier.words.is_function_word(&token.term);
+        let english = words.iter().filter(is_english).count() as f32 / words.len() as f32;
+        match found == Some(Lang::Eng) || english > 0.34 {
+            true => (Language::English, false),
+            false => (language, known <= MAX_KNOWN_SHARE),
+        }
+    }
+
+    fn compare(
+        &self,
+        request: &Request<'_>,
+        is_foreign: bool,
+        context: &Context<'_>,
+    ) -> (Comparison<'_>, Option<Vector>) {
+        let terms: Vec<String> = request
+            .tokens
+            .iter()
+            .map(|token| token.term.clone())
+            .collect();
+        let embed = context.embed.filter(|_| self.classifier.has_meaning());
+        let vector = embed.and_then(|embed| embed(&literals_in_words(request.text)));
+        let by_meaning = is_foreign && vector.is_some() && self.classifier.is_multilingual();
+        let comparison = self
+            .classifier
+            .compare((!by_meaning).then_some(&terms), vector.as_ref());
+        (comparison, vector)
+    }
+
+    fn candidates(&self, comparison: &Comparison<'_>) -> impl Iterator<Item = usize> + use<'_> {
+        comparison
+            .candidates()
+            .into_iter()
+            .filter(|tool| self.profiles[*tool].tool.info.name != SCHEDULE_GOAL)
+    }
+
+    /// Whether `term` may stand in an order for this tool without changing it.
+    pub(crate) fn is_plain(&self, profile: &Profile, term: &str) -> bool {
+        profile.frame.contains(term) || self.order_words.contains(term)
+    }
+
+    /// A tool's arguments, and all its features.
+    fn weigh<'a>(
+        &'a self,
+        tool: usize,
+        request: &'a Request<'a>,
+        comparison: &Comparison<'_>,
+    ) -> (Arguments<'a>, Vec<f32>) {
+        let (profile, words) = (&self.profiles[tool], &self.classifier.words);
+        let by_words = comparison.evidence() != Evidence::Meaning;
+        let arguments = Arguments::read(profile, request, words, by_words);
+        let mut features = comparison.features(tool);
+        if by_words {
+            let new: Vec<f32> = arguments
+                .unexplained()
+                .map(|term| words.specificity(term))
+                .collect();
+            let is_own =
+                |term: &&str| profile.vocabulary.contains(*term) && !words.is_function_word(term);
+            let own: f32 = arguments
+                .frame()
+                .filter(is_own)
+                .map(|term| words.specificity(term))
+                .sum();
+            let (unexplained, length) =
+                (new.iter().sum::<f32>(), request.tokens.len().max(1) as f32);
+            let unknown = new
+                .iter()
+                .filter(|specificity| **specificity >= 1.0)
+                .count() as f32;
+            let unused = arguments
+                .frame()
+                .filter(|term| !profile.vocabulary.contains(*term))
+                .count();
+            features.extend([
+                unexplained.ln_1p(),
+                unknown.ln_1p(),
+                own.ln_1p(),
+                unexplained / (unexplained + own + 0.1),
+                unused as f32 / length,
+                profile.novelty.ln(),
+                (unexplained / profile.novelty).ln_1p(),
+                arguments.tagged as f32 / length,
+                self.name_share(profile, &arguments),
+            ]);
+        }
+        (arguments, features)
+    }
+
+    /// The fraction of the words of a tool's name that the request has outside the arguments.
+    fn name_share(&self, profile: &Profile, arguments: &Arguments<'_>) -> f32 {
+        let is_said = |term: &&String| arguments.frame().any(|said| said == *term);
+        profile.name_terms.iter().filter(is_said).count() as f32
+            / profile.name_terms.len().max(1) as f32
+    }
+
+    /// The tools that may be meant by `text`, with their features, for fitting the calibration.
+    #[must_use]
+    pub fn scores(&self, text: &str, context: &Context<'_>) -> Vec<Scored> {
+        let (language, is_foreign) = self.language(text);
+        let request = Request::read(text, language, context.now);
+        let (comparison, _) = self.compare(&request, is_foreign, context);
+        let score = |tool: usize| Scored {
+            tool: self.profiles[tool].tool.info.name.clone(),
+            evidence: comparison.evidence(),
+            features: self.weigh(tool, &request, &comparison).1,
+        };
+        self.candidates(&comparison).map(score).collect()
+    }
+
+    pub(crate) fn call(
+        &self,
+        profile: &Profile,
+        text: &str,
+        arguments: &Arguments<'_>,
+        confidence: f32,
+    ) -> Call {
+        let is_plain = |term: &str| self.is_plain(profile, term);
+        let is_named = self.name_share(profile, arguments) > 0.0;
+        let has_examples = !profile.tool.info.examples.is_empty();
+        let mut call = Call {
+            tool: profile.tool.info.name.clone(),
+            parameters: arguments.values.clone(),
+            missing: arguments.missing(),
+            confidence,
+            request: text.trim().to_owned(),
+            is_ordered: arguments.frame().all(is_plain) && (is_named || has_examples),
+            limit: arguments.limit.clone(),
+            time: arguments.time.as_ref().map(|when| when.words.clone()),
+            has_hour: arguments.time.as_ref().is_some_and(|when| when.has_hour),
+            doubts: Doubts {
+                is_guess: arguments.is_doubtful,
+                leftovers: arguments.leftovers(),
+                problem: arguments.problem.clone(),
+                readings: Vec::new(),
+            },
+        };
+        if let Some((parameter, readings)) = &arguments.readings
+            && let Kind::Time(format) = parameter.kind
+        {
+            let with = |when: &pagi_readers::When| {
+                let mut call = call.clone();
+                call.parameters
+                    .insert(parameter.name.clone(), time_value(when, format));
+                call.missing.retain(|name| *name != parameter.name);
+                (call.time, call.has_hour) = (Some(when.words.clone()), when.has_hour);
+                call
+            };
+            call.doubts.readings = readings.iter().take(MAX_CHOICES).map(with).collect();
+        }
+        call
+    }
+
+    /// In another language, only the nearest example tells that a request gives a value that no reader found.
+    fn lacks_value(&self, tool: usize, vector: Option<&Vector>, call: &Call) -> bool {
+        let nearest = vector.and_then(|vector| self.classifier.nearest_example(tool, vector));
+        let given = nearest.and_then(|at| {
+            self.profiles[tool]
+                .tool
+                .info
+                .examples
+                .get(at)?
+                .parameters
+                .as_ref()?
+                .as_object()
+        });
+        let is_lost = |name: &String| {
+            let mut parameters = self.profiles[tool].parameters.iter();
+            let is_read =
+                parameters.any(|one| one.name == *name && matches!(one.kind, Kind::Time(_)));
+            !call.parameters.contains_key(name) && !is_read
+        };
+        given.is_some_and(|given| given.keys().any(is_lost))
+    }
+
+    /// What one clause is for.
+    pub(crate) fn read(&self, text: &str, context: &Context<'_>) -> Reading {
+        let (language, is_foreign) = self.language(text);
+        let request = Request::read(text, language, context.now);
+        let (comparison, vector) = self.compare(&request, is_foreign, context);
+        let by_meaning = comparison.evidence() == Evidence::Meaning;
+        let mut calls: Vec<(Call, Role)> = Vec::new();
+        for tool in self.candidates(&comparison) {
+            let (profile, role) = (&self.profiles[tool], self.profiles[tool].tool.role);
+            let (arguments, features) = self.weigh(tool, &request, &comparison);
+            let is_learned =
+                profile.tool.info.read_only && context.learned.contains(&profile.tool.info.name);
+            let odds =
+                comparison.network().log_odds(&features) + if is_learned { LESSON } else { 0.0 };
+            let mut call = self.call(profile, text, &arguments, 1.0 / (1.0 + (-odds).exp()));
+            call.doubts.is_guess |= by_meaning && self.lacks_value(tool, vector.as_ref(), &call);
+            let is_outright = call.is_ordered && call.confidence >= SURE;
+            if role != Role::Outright || is_outright {
+                calls.push((call, role));
+            }
+        }
+        let total = calls
+            .iter()
+            .map(|(call, _)| call.confidence)
+            .sum::<f32>()
+            .max(1.0);
+        calls
+            .iter_mut()
+            .for_each(|(call, _)| call.confidence /= total);
+        calls.sort_by(|a, b| b.0.confidence.total_cmp(&a.0.confidence));
+        // Words in another language match examples only by chance, unless they are all in an argument.
+        let is_understood = |call: &Call| !is_foreign || by_meaning || call.is_ordered;
+        calls.retain(|(call, _)| call.confidence >= POSSIBLE && is_understood(call));
+        let is_available = |call: &Call| !context.unavailable.contains(&call.tool);
+        match calls.first() {
+            Some((call, _)) if !is_available(call) => {
+                return Reading::None(Decline::Unavailable(call.tool.clone()));
+            }
+            Some((call, role))
+                if call.confidence >= SURE && (*role != Role::SmallTalk || call.is_certain()) =>
+            {
+                return Reading::Tool(call.clone());
+            }
+            _ => {}
+        }
+        let offered = calls
+            .into_iter()
+            .filter(|(call, role)| *role == Role::Ordinary && is_available(call));
+        let choices: Vec<Call> = offered.map(|(call, _)| call).take(MAX_CHOICES).collect();
+        match choices.is_empty() {
+            false => Reading::Choices(choices),
+            true if is_foreign && !by_meaning => Reading::None(Decline::Language),
+            true => Reading::None(Decline::Needs(self.need_of(comparison.nearest_class()))),
+        }
+    }
+
+    fn need_of(&self, class: usize) -> Need {
+        match self.profiles.get(class).map(|profile| &profile.tool) {
+            Some(tool) if tool.role == Role::SmallTalk => Need::Knowledge,
+            Some(tool) if tool.info.read_only => Need::Lookup,
+            Some(_) => Need::Act,
+            None => self
+                .needs
+                .get(class - self.profiles.len())
+                .copied()
+                .unwrap_or(Need::Act),
+        }
+    }
+
+    /// What the requests that resemble `text` most would take.
+    #[must_use]
+    pub fn need(&self, text: &str, context: &Context<'_>) -> Need {
+        let (language, is_foreign) = self.language(text);
+        let request = Request::without_mentions(text, language, context.now);
+        self.need_of(
+            self.compare(&request, is_foreign, context)
+                .0
+                .nearest_class(),
+        )
+    }
+}

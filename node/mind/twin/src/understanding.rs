@@ -1,0 +1,224 @@
+//! What a goal is for: the planner's reading of it, as a new request or as the answer to an open question.
+
+use std::{sync::Arc, time::Instant};
+
+use pagi_api::{
+    goal::{self, PlannedStep},
+    tools::ToolInfo,
+};
+use pagi_planner::{Call, Decline, Planner, Reply, Role, Step, Tool, Understanding};
+use pagi_playbook::{Case, State};
+
+use crate::{
+    Engine, Mind, TwinError,
+    appointments::is_calendar,
+    cases::similar_cases,
+    intents::{self, Intent},
+    planners::Circumstances,
+    questions::Conversation,
+};
+
+/// A goal as the planner read it.
+pub(crate) struct Analysis {
+    pub(crate) planner: Arc<Planner>,
+    pub(crate) circumstances: Circumstances,
+    /// The tools that the goal may call.
+    pub(crate) tools: Vec<ToolInfo>,
+    /// The twin's tools that the user has not allowed yet.
+    withheld: Vec<String>,
+    /// `None` if the goal says no to a question.
+    pub(crate) understanding: Option<Understanding>,
+    /// The goal answers a question.
+    pub(crate) is_reply: bool,
+    /// The learned cases that resemble it.
+    cases: Vec<Case>,
+}
+
+impl Analysis {
+    /// The calls of its plan, or those that its question is about.
+    pub(crate) fn calls(&self) -> Vec<&Call> {
+        match &self.understanding {
+            Some(Understanding::Sure(plan)) => plan.calls().collect(),
+            Some(Understanding::Unsure(question)) => question.calls().collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// The goal's one call, if the planner was sure of it without asking.
+    pub(crate) fn sure_call(&self) -> Option<&Call> {
+        match &self.understanding {
+            Some(Understanding::Sure(plan)) if !self.is_reply => plan.only_call(),
+            _ => None,
+        }
+    }
+
+    /// Whether the goal may have this intent.
+    pub(crate) fn may_be(&self, intent: Intent) -> bool {
+        self.calls()
+            .iter()
+            .any(|call| Intent::named(&call.tool) == Some(intent))
+    }
+
+    /// The learned case that agrees with its one call.
+    pub(crate) fn case(&self) -> Option<String> {
+        let call = self.sure_call()?;
+        let agrees =
+            |case: &&Case| matches!(case.steps.as_slice(), [step] if step.tool == call.tool);
+        self.cases.iter().find(agrees).map(|case| case.id.clone())
+    }
+
+    /// Why no tool is called, and what the user can do.
+    pub(crate) fn reason(&self, why: &Decline, twin_id: &str) -> String {
+        match why {
+            Decline::Unavailable(tool) if self.withheld.contains(tool) => format!(
+                "`{tool}` may do it, but this twin may not call it yet: `pagi tool allow {tool} --twin {twin_id}` lets it"
+            ),
+            Decline::Unavailable(tool) => {
+                format!("it takes `{tool}`, which is not open to this caller (`[work] tools` in config.toml opens a tool to other nodes)")
+            }
+            Decline::Language => "I do not understand this language. Say it in English, or get the multilingual \
+                model (`pagi model list`)"
+                .to_owned(),
+            Decline::Needs(_) if self.tools.is_empty() => "this twin may call no tool: allow one with `pagi tool allow`".to_owned(),
+            Decline::Needs(_) => "no tool of this twin fits the goal, and no note answers it. Ask “What can you do?”, \
+                register a tool (`pagi tool register`), or get a language model (`pagi model list`)"
+                .to_owned(),
+        }
+    }
+
+    /// The plan as the control API shows it. If the twin is unsure, its steps are the choices.
+    pub(crate) fn plan(&self, goal: &str, twin_id: &str) -> goal::Plan {
+        let is_sure = matches!(self.understanding, Some(Understanding::Sure(_)));
+        let step = |call: &&Call| PlannedStep {
+            tool: call.tool.clone(),
+            parameters: call.parameters.clone().into(),
+            why: if is_sure {
+                "the goal asks for it"
+            } else {
+                "the goal may ask for it"
+            }
+            .to_owned(),
+            score: f64::from((call.confidence * 1000.0).round()) / 1000.0,
+        };
+        let undone = |step: &Step| match step {
+            Step::Undone(clause) => Some(format!("“{clause}” is not understood")),
+            _ => None,
+        };
+        let calls = self.calls();
+        goal::Plan {
+            goal: goal.to_owned(),
+            steps: calls.iter().map(step).collect(),
+            case: self.case(),
+            condition: calls
+                .iter()
+                .find_map(|call| Some(call.limit.as_ref()?.to_string())),
+            missing: match &self.understanding {
+                Some(Understanding::Sure(plan)) => plan.steps.iter().filter_map(undone).collect(),
+                Some(Understanding::Unsure(question)) => vec![question.text.clone()],
+                Some(Understanding::NoTool(why)) => vec![self.reason(why, twin_id)],
+                None => Vec::new(),
+            },
+        }
+    }
+}
+
+impl Mind {
+    /// The planner for a twin's `allowed` tools and those that it could be allowed, and the names of the latter.
+    async fn planner(
+        &self,
+        twin_id: &str,
+        allowed: &[ToolInfo],
+    ) -> Result<(Arc<Planner>, Vec<String>), TwinError> {
+        let withheld = self.inner.tools.withheld(twin_id).await;
+        let names = withheld.iter().map(|tool| tool.name.clone()).collect();
+        let tool = |info: ToolInfo| Tool {
+            role: if self.inner.tools.needs_outright_request(&info.name) {
+                Role::Outright
+            } else {
+                Role::Ordinary
+            },
+            info,
+        };
+        // Requests for a calendar tool without examples are appointments.
+        let all = allowed.iter().cloned().chain(withheld);
+        let mut tools: Vec<Tool> = all
+            .filter(|info| !is_calendar(info) || !info.examples.is_empty())
+            .map(tool)
+            .collect();
+        tools.sort_by(|a, b| a.info.name.cmp(&b.info.name));
+        tools.extend(intents::AS_TOOLS.iter().cloned());
+        Ok((self.inner.planners.get(tools).await?, names))
+    }
+
+    /// Reads `goal` for a twin that may call those of its tools that pass `may_call`. In a `conversation` it may
+    /// answer the open question.
+    pub(crate) async fn analyse(
+        &self,
+        (twin_id, goal): (&str, &str),
+        playbook: &State,
+        may_call: impl Fn(&str) -> bool,
+        conversation: Option<&Conversation>,
+    ) -> Result<Analysis, TwinError> {
+        let all = self.catalog(twin_id).await;
+        let (planner, withheld) = self.planner(twin_id, &all).await?;
+        let (tools, closed): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|tool| may_call(&tool.name));
+        let cases = similar_cases(playbook, goal);
+        let circumstances = Circumstances {
+            unavailable: closed
+                .into_iter()
+                .map(|tool| tool.name)
+                .chain(withheld.clone())
+                .collect(),
+            learned: cases
+                .iter()
+                .flat_map(|case| &case.steps)
+                .map(|step| step.tool.clone())
+                .collect(),
+            has_model: matches!(self.engine(), Engine::Model(_)),
+        };
+        let question = conversation.and_then(|own| self.inner.questions.take(own, Instant::now()));
+        let goal = goal.to_owned();
+        let read =
+            self.inner.planners.run(
+                &planner,
+                &circumstances,
+                move |planner, context| match question
+                    .map(|question| planner.reply(&question, &goal, context))
+                {
+                    Some(Reply::Answer(understanding)) => (Some(understanding), true),
+                    Some(Reply::No) => (None, true),
+                    Some(Reply::Unrelated) | None => {
+                        (Some(planner.understand(&goal, context)), false)
+                    }
+                },
+            );
+        let (understanding, is_reply) = read.await?;
+        Ok(Analysis {
+            planner,
+            circumstances,
+            tools,
+            withheld,
+            understanding,
+            is_reply,
+            cases,
+        })
+    }
+
+    /// Embeds examples and new notes in advance, if a model is installed, so that the first goal need not wait.
+    pub async fn read_ahead(self) {
+        let Some(model) = self.inner.planners.embeddings.model() else {
+            return;
+        };
+        for twin in self.twins().unwrap_or_default() {
+            self.memory().prepare(&twin.twin_id);
+            let tools = self.catalog(&twin.twin_id).await;
+            if let Err(error) = self.planner(&twin.twin_id, &tools).await {
+                tracing::warn!(%error, "the tools' examples were not read");
+            }
+        }
+        if let Err(error) = self.feelings(model).await {
+            tracing::warn!(%error, "the examples of feelings were not read");
+        }
+    }
+}
