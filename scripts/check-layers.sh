@@ -20,6 +20,8 @@ without() { # package, crates that must not be in its tree
 for pure in pagi-messages pagi-playbook pagi-election pagi-policy pagi-didcomm pagi-credentials pagi-mailbox pagi-reputation pagi-task pagi-sync pagi-readers; do
     without "$pure" tokio redb libp2p wasmtime axum
 done
+without pagi-planner libp2p wasmtime axum redb pagi-store pagi-twin
+without pagi-readers tokio redb
 without pagi-store libp2p wasmtime axum
 for engine in pagi-model pagi-inference; do
     without "$engine" libp2p wasmtime axum redb pagi-store

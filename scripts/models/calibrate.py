@@ -170,7 +170,7 @@ def main():
     parser.add_argument("--pagi", default=ROOT / "target/debug/pagi")
     parser.add_argument("--features", default=ROOT / "target/debug/examples/features")
     parser.add_argument("--cache", type=pathlib.Path, default=ROOT / "target/calibration", help="keeps the vectors")
-    parser.add_argument("--rounds", type=int, default=64)
+    parser.add_argument("--rounds", type=int, default=72)
     arguments = parser.parse_args()
     built_in, chance = built_in_tools(arguments.pagi), random.Random(1)
     english = [one_round(arguments.data, built_in, chance, False) for _ in range(arguments.rounds)]

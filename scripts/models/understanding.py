@@ -1,3 +1,4 @@
+#!/usr/bin/env python3
 """Runs other people's requests through real nodes, and prints how many are right, unsure, declined and wrong.
 
 The sources of DATA_DIR are named in requests_data.py, and the forms of the gold labels in oracles.py.

@@ -24,9 +24,7 @@ pub fn answer(request: &str, result: &Value) -> Option<String> {
         .as_object()
         .is_some_and(|record| !record.contains_key("result"));
     let named = select(result, request, None);
-    // Only measurements can stand alone: a bare number needs the rest of its record.
-    let are_measured = named.figures.iter().all(|figure| figure.unit != Unit::None);
-    if is_record && named.is_named && are_measured && named.figures.len() <= MAX_NAMED {
+    if is_record && named.is_named && named.figures.len() <= MAX_NAMED {
         return Some(list(&named.figures));
     }
     in_words(result)

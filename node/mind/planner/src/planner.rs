@@ -14,7 +14,7 @@ use crate::{
     clauses::SCHEDULE_GOAL,
     plan::{Call, Decline, Doubts},
     request::Request,
-    schema::Kind,
+    schema::{Kind, Parameter, TimeFormat},
     text::{NUMBER, Token, literals_in_words, terms, tokens},
     tool::{Profile, Role, Tool, describe},
     topics::{self, Need, TOPICS},
@@ -22,6 +22,8 @@ use crate::{
 
 /// Minimum probability at which a tool is taken without asking.
 const SURE: f32 = 0.8;
+/// Minimum probability at which a new word before those that ask for a tool raises no doubt.
+const CERTAIN: f32 = 0.96;
 /// Minimum probability at which a tool is offered as a choice.
 const POSSIBLE: f32 = 0.15;
 /// Maximum number of choices in a question.
@@ -106,6 +108,15 @@ fn order_words(topics: &[(Need, Vec<String>)]) -> FxHashSet<String> {
     }
     counts.retain(|_, count| *count >= ORDER_SHARE * acts.len() as f32);
     counts.into_keys().collect()
+}
+
+/// A time in words; only its day, unless the user named an hour or the tool gets one.
+fn said_back(profile: &Profile, when: &pagi_readers::When) -> String {
+    let takes_hour = |one: &Parameter| matches!(one.kind, Kind::Time(TimeFormat::Schedule | TimeFormat::Moment));
+    match when.has_hour || when.repeats || profile.parameters.iter().any(takes_hour) {
+        true => when.words.clone(),
+        false => pagi_readers::day_in_words(when.start.date()),
+    }
 }
 
 /// The texts of each tool, then of each topic.
@@ -204,7 +215,9 @@ impl Planner {
                 && token.term != NUMBER
                 && token.word.contains(char::is_alphabetic)
         };
-        let words: Vec<&Token> = all.iter().filter(is_word).collect();
+        // Names are in no language.
+        let unnamed = all.iter().take(1).chain(all.iter().skip(1).filter(|token| !token.is_capitalised));
+        let words: Vec<&Token> = unnamed.filter(is_word).collect();
         let is_known = |token: &&&Token| self.classifier.words.classes_with(&token.term) > 0;
         let known = words.iter().filter(is_known).count() as f32 / words.len().max(1) as f32;
         if words.is_empty() || known > MAX_KNOWN_SHARE && text.is_ascii() {
@@ -316,7 +329,13 @@ impl Planner {
                 (unexplained / profile.novelty).ln_1p(),
                 arguments.tagged as f32 / length,
                 self.name_share(profile, &arguments),
+                arguments.tagger_confidence,
             ]);
+            // The words of a title or a note can resemble any other tool.
+            let frame: Vec<String> = arguments.frame().map(str::to_owned).collect();
+            let scores = words.log_probabilities(&frame);
+            let rival = scores.iter().enumerate().filter(|(class, _)| *class != tool).map(|(_, score)| *score);
+            features.extend([scores[tool] / 10.0, (scores[tool] - rival.fold(-30.0, f32::max)) / 10.0]);
         }
         (arguments, features)
     }
@@ -360,7 +379,7 @@ impl Planner {
             request: text.trim().to_owned(),
             is_ordered: arguments.frame().all(is_plain) && (is_named || has_examples),
             limit: arguments.limit.clone(),
-            time: arguments.time.as_ref().map(|when| when.words.clone()),
+            time: arguments.time.as_ref().map(|when| said_back(profile, when)),
             has_hour: arguments.time.as_ref().is_some_and(|when| when.has_hour),
             doubts: Doubts {
                 is_guess: arguments.is_doubtful,
@@ -377,7 +396,7 @@ impl Planner {
                 call.parameters
                     .insert(parameter.name.clone(), time_value(when, format));
                 call.missing.retain(|name| *name != parameter.name);
-                (call.time, call.has_hour) = (Some(when.words.clone()), when.has_hour);
+                (call.time, call.has_hour) = (Some(said_back(profile, when)), when.has_hour);
                 call
             };
             call.doubts.readings = readings.iter().take(MAX_CHOICES).map(with).collect();
@@ -422,7 +441,10 @@ impl Planner {
             let odds =
                 comparison.network().log_odds(&features) + if is_learned { LESSON } else { 0.0 };
             let mut call = self.call(profile, text, &arguments, 1.0 / (1.0 + (-odds).exp()));
-            call.doubts.is_guess |= by_meaning && self.lacks_value(tool, vector.as_ref(), &call);
+            call.doubts.is_guess |= match by_meaning {
+                true => self.lacks_value(tool, vector.as_ref(), &call),
+                false => arguments.may_drop_words(call.confidence >= CERTAIN),
+            };
             let is_outright = call.is_ordered && call.confidence >= SURE;
             if role != Role::Outright || is_outright {
                 calls.push((call, role));

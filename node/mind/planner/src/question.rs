@@ -134,7 +134,7 @@ impl Planner {
     fn label(&self, call: &Call) -> String {
         let profile = self.profile(&call.tool);
         let description = profile.map_or("", |profile| profile.tool.info.description.trim());
-        let first = description.split([':', '\n']).next().unwrap_or_default();
+        let first = description.split([':', ',', '\n']).next().unwrap_or_default();
         let first = first
             .split(". ")
             .next()
@@ -168,7 +168,7 @@ impl Planner {
     #[must_use]
     pub fn offer(&self, calls: Vec<Call>) -> Question {
         let text = match calls.as_slice() {
-            [only] if !only.doubts.leftovers.is_empty() => {
+            [only] if !only.doubts.leftovers.is_empty() && only.missing.is_empty() => {
                 format!(
                     "I have no use for {}. Shall I do this all the same?",
                     quoted(&only.doubts.leftovers)
@@ -246,13 +246,13 @@ impl Planner {
             _ => format!("What is the {name} ({})?", clipped(&parameter.description)),
         };
         let label = self.label(&call);
-        let problem = call
-            .doubts
-            .problem
-            .as_ref()
-            .map(|why| format!("{}. ", capital(why.trim_end_matches('.'))).replace("?.", "?"));
+        let wanted = match &call.doubts.problem {
+            Some(why) if why.contains('?') => why.clone(),
+            Some(why) => format!("{why} {wanted}"),
+            None => wanted,
+        };
         Question {
-            text: format!("{label}. {}{wanted}", problem.unwrap_or_default()),
+            text: format!("{label}. {wanted}"),
             calls: vec![(call, label)],
             asks_value: true,
         }
@@ -292,7 +292,12 @@ impl Planner {
             (Some(true), [(call, _)]) if !question.asks_value => Some(confirmed(call)),
             (Some(true), _) => return Reply::Answer(Understanding::Unsure(question.clone())),
             (None, [(call, _)]) if question.asks_value => self.with_value(call, &request, context),
-            (None, calls) => self.pick(calls, &request, context).map(confirmed),
+            (None, calls) => {
+                // A time says yes to the only choice that lacks one.
+                let lacks_time = |call: &&Call| self.wanted(call).is_some_and(|one| matches!(one.kind, Kind::Time(_)));
+                let with_time = || self.with_value(&confirmed(only(question.calls().filter(lacks_time))?), &request, context);
+                self.pick(calls, &request, context).map(confirmed).or_else(with_time)
+            }
         };
         answer.map_or(Reply::Unrelated, |call| {
             Reply::Answer(self.settle(Reading::Tool(call)))

@@ -152,6 +152,12 @@ impl Annotated {
         }
     }
 
+    /// The terms that come right before an argument.
+    fn leads(&self) -> impl Iterator<Item = String> {
+        let is_lead = |at: &usize| self.slots[at - 1].is_none() && self.slots[*at].is_some();
+        (1..self.slots.len()).filter(is_lead).map(|at| self.tokens[at - 1].term.clone())
+    }
+
     /// The terms outside its arguments.
     fn frame(&self) -> impl Iterator<Item = &str> {
         let pairs = self.tokens.iter().zip(&self.slots);
@@ -171,6 +177,8 @@ pub(crate) struct Profile {
     pub(crate) frame: FxHashSet<String>,
     /// `frame`, and the terms of examples that do not say which words are arguments.
     pub(crate) vocabulary: FxHashSet<String>,
+    /// The terms that come right before an argument in an example, such as "in".
+    pub(crate) leads: FxHashSet<String>,
     /// The terms that several examples have outside their arguments.
     frequent: FxHashSet<String>,
     /// The number of new words to expect in a request: those that only one example has, for each example (Good-Turing).
@@ -257,6 +265,7 @@ impl Profile {
                 .filter(|(_, count)| **count > 1)
                 .map(|(term, _)| (*term).to_owned())
                 .collect(),
+            leads: annotated.iter().flat_map(Annotated::leads).collect(),
             synonyms: synonyms(&annotated, words),
             tagger: OnceLock::new(),
             tool,

@@ -35,7 +35,7 @@ use jiff::ZonedDateTime;
 
 pub use arithmetic::{Arithmetic, arithmetic};
 pub use numbers::{is_number_word, parse_number};
-pub use places::{Place, place};
+pub use places::{Place, PlaceKind, place};
 pub use when::{Timing, Unclear, When, date, day_in_words, time_in_words, timing, when};
 
 use pieces::Part;

@@ -41,6 +41,21 @@ pub struct Place {
     pub name: String,
     /// Its IANA time zone. `None` if it spans several, or if places in several have this name.
     pub zone: Option<String>,
+    /// What kind of place it is.
+    pub kind: PlaceKind,
+}
+
+/// What kind of place a name stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum PlaceKind {
+    /// A city, perhaps followed by its state or country.
+    City,
+    /// A state or province.
+    State,
+    /// A country.
+    Country,
+    /// A time zone.
+    Zone,
 }
 
 #[derive(Clone, Copy)]
@@ -147,7 +162,7 @@ fn zone(words: &Words, at: usize) -> Option<(Place, usize)> {
         })?
     };
     let name = words.written(at..end).to_owned();
-    Some((Place { name, zone }, end))
+    Some((Place { name, zone, kind: PlaceKind::Zone }, end))
 }
 
 /// Whether a time zone is named at `at`: "EST", "eastern", "London time".
@@ -178,7 +193,12 @@ fn named(words: &Words, at: usize, is_expected: bool) -> Option<(Place, usize)> 
         None => (city.name.to_owned(), city.zone, end),
     };
     let zone = zone.map(str::to_owned);
-    Some((Place { name, zone }, end))
+    let kind = match (city.is_region, city.area.contains('.')) {
+        (false, _) => PlaceKind::City,
+        (true, true) => PlaceKind::State,
+        (true, false) => PlaceKind::Country,
+    };
+    Some((Place { name, zone, kind }, end))
 }
 
 /// The place that begins at `at`, and the position after it.

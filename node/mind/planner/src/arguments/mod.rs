@@ -23,6 +23,8 @@ pub(crate) use typed::time_value;
 
 /// Maximum number of words that are taken as an argument only because they are all that is new in a request.
 const MAX_GUESSED_WORDS: usize = 4;
+/// Minimum specificity of a word that asks for a tool; see [`WordIndex::specificity`].
+const MIN_OWN_SPECIFICITY: f32 = 0.2;
 /// Minimum number of annotated examples from which the tagger is believed when it leaves a word out.
 const ENOUGH_ANNOTATED: usize = 10;
 
@@ -46,6 +48,8 @@ pub(crate) struct Arguments<'a> {
     pub(crate) limit: Option<Limit>,
     /// Number of tokens that the tagger took.
     pub(crate) tagged: usize,
+    /// The mean probability of its labels; 1 if it did not run.
+    pub(crate) tagger_confidence: f32,
 }
 
 impl<'a> Arguments<'a> {
@@ -67,6 +71,7 @@ impl<'a> Arguments<'a> {
             readings: None,
             limit: None,
             tagged: 0,
+            tagger_confidence: 1.0,
         };
         declared.read_typed(|parameter| parameter.has_format);
         let mut read = declared.clone();
@@ -82,7 +87,6 @@ impl<'a> Arguments<'a> {
             read.read_marked_text();
         }
         read.read_limit();
-        read.is_doubtful |= may_tag && read.may_drop_words();
         read
     }
 
@@ -154,12 +158,14 @@ impl<'a> Arguments<'a> {
             && !self.words.is_function_word(term)
     }
 
-    /// Whether a new word may be an argument that would be lost, or may make it another request.
-    fn may_drop_words(&self) -> bool {
+    /// Whether a new word may be an argument that would be lost, or may make it another request. If the tool is
+    /// `certain`, only a word after those that ask for it can do that.
+    pub(crate) fn may_drop_words(&self, is_certain: bool) -> bool {
         let is_unknown = |at: usize| self.words.classes_with(&self.request.tokens[at].term) == 0;
         let is_small_talk = self.profile.tool.role == Role::SmallTalk;
+        let follows_lead = |at: usize| at > 0 && self.profile.leads.contains(&self.request.tokens[at - 1].term);
         // A request may begin with a name for the assistant.
-        let is_address = |at: usize| at == 0 && is_unknown(at) || is_small_talk && self.is_name(at);
+        let is_address = |at: usize| at < 2 && is_unknown(at) && !follows_lead(at) && self.used.len() > at + 2 || is_small_talk && self.is_name(at);
         let new: Vec<usize> = self
             .new_words(&self.profile.frame)
             .filter(|at| !is_address(*at))
@@ -172,7 +178,12 @@ impl<'a> Arguments<'a> {
             Kind::Place | Kind::Literal(Literal::Path) => new.iter().any(|at| is_unknown(*at)),
             _ => false,
         };
-        self.profile.has_closed_vocabulary()
+        let is_own = |at: &usize| {
+            let term = &self.request.tokens[*at].term;
+            self.profile.frame.contains(term) && self.words.specificity(term) > MIN_OWN_SPECIFICITY
+        };
+        let last_own = (0..self.used.len()).rfind(is_own);
+        self.profile.has_closed_vocabulary() && (!is_certain || new.iter().any(|at| Some(*at) > last_own || is_unknown(*at) && follows_lead(*at)))
             || self.profile.annotated.len() < ENOUGH_ANNOTATED && self.unfilled().any(could_take)
     }
 

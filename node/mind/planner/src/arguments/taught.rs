@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{
     Arguments, runs,
-    typed::{is_value_of, number_value, places_of},
+    typed::{is_inexact, is_value_of, number_value, places_of},
 };
 use crate::{
     classifier::WordIndex,
@@ -20,6 +20,9 @@ use crate::{
 
 /// Minimum probability of each word's slot for the tagger to be believed.
 const MIN_CONFIDENCE: f32 = 0.8;
+/// The same from [`MANY_EXAMPLES`] on, where what is left in doubt is mostly where a text ends.
+const MIN_CONFIDENCE_OF_MANY: f32 = 0.55;
+const MANY_EXAMPLES: usize = 80;
 /// Stands for a stretch of words that a typed reader took.
 const TYPED: &str = "<typed>";
 
@@ -92,10 +95,10 @@ fn observe(
     };
     let shape = |position| {
         let at = token(position).filter(|at| !taken[*at])?;
-        let mention = request.mention_at(at).map(|mention| match mention.value {
-            Typed::Number(_) | Typed::Percent(_) | Typed::Ordinal(_) => 1,
-            Typed::Place(_) => 2,
-            _ => 3,
+        let mention = request.mention_at(at).map(|mention| match &mention.value {
+            Typed::Number(_) | Typed::Percent(_) | Typed::Ordinal(_) => (1, None),
+            Typed::Place(place) => (2, Some(place.kind)),
+            _ => (3, None),
         });
         Some((
             request.is_capitalised_within(at),
@@ -150,6 +153,11 @@ fn observe(
             words.is_function_word(own),
             profile.is_frequent(own),
         )));
+        let written = request.words(*at..at + 1);
+        let is_code = written.len() < 4 && written.chars().all(|c| c.is_ascii_uppercase());
+        seen.features.push(feature((26, is_code)));
+        // A value may begin before the mention in it ends, but not inside it.
+        seen.features.push(feature((27, request.mention_at(*at).map(|one| one.span.start < request.tokens[*at].span.start))));
         seen
     };
     positions.iter().enumerate().map(observe).collect()
@@ -214,9 +222,11 @@ impl Arguments<'_> {
                     || request.mention_at(*at).is_some()
                     || token.literal.is_some())
         };
+        let least = if profile.annotated.len() < MANY_EXAMPLES { MIN_CONFIDENCE } else { MIN_CONFIDENCE_OF_MANY };
+        self.tagger_confidence = tagged.confidence.iter().sum::<f32>() / positions.len().max(1) as f32;
         let mut confidences = positions.iter().zip(&tagged.confidence);
         let mut is_doubtful =
-            confidences.any(|(at, confidence)| says_something(at) && *confidence < MIN_CONFIDENCE);
+            confidences.any(|(at, confidence)| says_something(at) && *confidence < least);
         let mut found: Vec<(&Parameter, Value, Vec<Range<usize>>)> = Vec::new();
         for (slot, span) in tagged.spans {
             let parameter = &profile.parameters[slot];
@@ -253,9 +263,8 @@ fn value(request: &Request<'_>, kind: &Kind, pieces: &[Range<usize>]) -> Option<
             number_value(pagi_readers::parse_number(request.words(first))?, *is_whole)
         }
         Kind::Enum { values, is_list } => {
-            let value = values
-                .iter()
-                .find(|value| is_value_of(value, request, first.clone()))?;
+            let spelled = values.iter().filter(|value| is_value_of(value, request, first.clone()));
+            let value = spelled.min_by_key(|value| is_inexact(value, request, first.clone()))?;
             Some(if *is_list {
                 json!([value])
             } else {

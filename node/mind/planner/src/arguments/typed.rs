@@ -2,14 +2,14 @@
 
 use std::ops::Range;
 
-use pagi_readers::{Typed, Unclear, When};
+use pagi_readers::{PlaceKind, Typed, Unclear, When};
 use serde_json::{Value, json};
 
 use super::{Arguments, only, taught::text_value};
 use crate::{
     request::{Request, is_time},
     schema::{Kind, Parameter, TimeFormat},
-    text::{Literal, identifier_words, replace_literals, terms},
+    text::{Literal, Token, identifier_words, replace_literals, terms, tokens},
 };
 
 /// `when` as a parameter of this format takes it.
@@ -31,9 +31,9 @@ pub(super) fn number_value(number: f64, is_whole: bool) -> Option<Value> {
     }
 }
 
-/// The terms of a value of an `enum`.
-fn terms_of(value: &Value) -> Vec<String> {
-    terms(&identifier_words(value.as_str().unwrap_or_default()))
+/// The words of a value of an `enum`.
+fn tokens_of(value: &Value) -> Vec<Token> {
+    tokens(&value.as_str().unwrap_or_default().replace('_', " "))
 }
 
 /// Whether these tokens spell a value of an `enum`.
@@ -45,8 +45,18 @@ pub(super) fn is_value_of(value: &Value, request: &Request<'_>, tokens: Range<us
         .or_else(|| pagi_readers::parse_number(value.as_str()?))
     {
         Some(number) => pagi_readers::parse_number(written) == Some(number),
-        None => !said.is_empty() && said.iter().map(|token| &token.term).eq(&terms_of(value)),
+        None => {
+            let wanted = tokens_of(value);
+            let is_same = |(a, b): (&Token, &Token)| a.word.trim_end_matches('s') == b.word.trim_end_matches('s');
+            !said.is_empty() && said.len() == wanted.len() && said.iter().zip(&wanted).all(is_same)
+        }
     }
+}
+
+/// Whether these tokens differ from `value`, if only by a plural.
+pub(super) fn is_inexact(value: &Value, request: &Request<'_>, tokens: Range<usize>) -> bool {
+    let said = request.tokens[tokens].iter().map(|token| &token.word);
+    !said.eq(tokens_of(value).iter().map(|token| &token.word))
 }
 
 /// Where the request spells `value`.
@@ -54,13 +64,13 @@ pub(super) fn places_of<'a>(
     value: &'a Value,
     request: &'a Request<'a>,
 ) -> impl Iterator<Item = Range<usize>> {
-    let wanted = terms_of(value);
+    let wanted = tokens_of(value);
     let length = wanted.len().max(1);
     let starts = 0..(request.tokens.len() + 1).saturating_sub(length);
     let begins = move |at: &usize| {
         wanted
             .first()
-            .is_none_or(|first| *first == request.tokens[*at].term)
+            .is_none_or(|first| first.term == request.tokens[*at].term)
     };
     let ranges = starts.filter(begins).map(move |at| at..at + length);
     ranges.filter(|tokens| is_value_of(value, request, tokens.clone()))
@@ -80,7 +90,14 @@ impl<'a> Arguments<'a> {
                 .collect()
         };
         let request = self.request;
-        for parameter in &open {
+        // Of two lists, the one with the longer value in the request goes first.
+        let longest = |parameter: &&Parameter| match &parameter.kind {
+            Kind::Enum { values, .. } => values.iter().flat_map(|value| places_of(value, request)).map(|tokens| tokens.len()).max(),
+            _ => Some(usize::MAX),
+        };
+        let mut in_order = open.clone();
+        in_order.sort_by_cached_key(|parameter| std::cmp::Reverse(longest(parameter)));
+        for parameter in in_order {
             match &parameter.kind {
                 Kind::Request => self.set(parameter, json!(request.text.trim()), 0..0),
                 Kind::Arithmetic => self.read_arithmetic(parameter),
@@ -184,7 +201,7 @@ impl<'a> Arguments<'a> {
             found.extend(at.map(|at| (value.clone(), at..at + 1)));
         }
         // "Movie schedule" goes before "schedule".
-        found.sort_by_key(|(_, tokens)| std::cmp::Reverse(tokens.len()));
+        found.sort_by_key(|(value, tokens)| (std::cmp::Reverse(tokens.len()), is_inexact(value, request, tokens.clone())));
         let mut chosen: Vec<Value> = Vec::new();
         for (value, tokens) in found {
             if self.is_free(&tokens) {
@@ -232,7 +249,11 @@ impl<'a> Arguments<'a> {
                 readings.iter().for_each(|when| self.mark(&when.spans));
                 return self.readings = Some((first, readings));
             }
-            Err(why) => return self.problem = Some(why.to_string()),
+            Err(why) => {
+                // The user is asked for a required time, so its words belong to no other argument.
+                self.used[time].fill(is_single && first.is_required);
+                return self.problem = Some(why.to_string());
+            }
         };
         let whole = [TimeFormat::Moment, TimeFormat::Words]
             .into_iter()
@@ -275,8 +296,20 @@ impl<'a> Arguments<'a> {
                 .flatten()
                 .filter_map(|at| Some(&all.get(at)?.term))
                 .collect();
+            let kind = match self.request.mention_at(tokens.start).map(|mention| &mention.value) {
+                Some(Typed::Place(place)) => terms(match place.kind {
+                    PlaceKind::City => "city",
+                    PlaceKind::State => "state",
+                    PlaceKind::Country => "country",
+                    PlaceKind::Zone => "timezone",
+                }).pop(),
+                _ => None,
+            };
             let is_named = |parameter: &Parameter| {
                 let name = terms(&identifier_words(&parameter.name));
+                if name.len() == 1 && name.first() == kind.as_ref() {
+                    return true;
+                }
                 let described = |term: &&String| {
                     parameter.terms.contains(term) && !self.words.is_function_word(term)
                 };

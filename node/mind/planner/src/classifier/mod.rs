@@ -16,11 +16,13 @@ pub(crate) use self::words::WordIndex;
 use crate::text::{literals_in_words, terms};
 
 /// Maximum number of a tool's examples that are embedded, since the first goal waits for them.
-const EMBEDDED_PER_TOOL: usize = 90;
+const EMBEDDED_PER_TOOL: usize = 140;
 /// Maximum number of a topic's examples that are embedded.
 const EMBEDDED_PER_TOPIC: usize = 10;
 /// Maximum number of a request's terms that are compared.
 const MAX_TERMS: usize = 40;
+/// Number of the first terms, which tell a question from an order or a statement.
+const OPENING: usize = 3;
 /// Number of the best tools by each kind of score that become candidates.
 const CANDIDATES: usize = 2;
 /// How sharply the best topics stand out when a request is related to a tool through them.
@@ -238,7 +240,8 @@ pub(crate) struct Classifier {
 /// A request compared with every class.
 pub(crate) struct Comparison<'a> {
     classifier: &'a Classifier,
-    words: Option<(View<'a>, Vec<f32>)>,
+    /// With each class's log odds by its language model, for all terms and for the first ones, and by regression.
+    words: Option<(View<'a>, [Vec<f32>; 3])>,
     meaning: Option<View<'a>>,
     length: usize,
 }
@@ -248,7 +251,8 @@ impl Classifier {
     pub(crate) fn new(classes: &[Vec<String>], tools: usize, encoder: Option<Encoder>) -> Self {
         let of_texts = |texts: &Vec<String>| texts.iter().map(|text| terms(text)).collect();
         let all: Vec<Vec<Vec<String>>> = classes.iter().map(of_texts).collect();
-        let words = WordIndex::new(&all);
+        let mut words = WordIndex::new(&all);
+        words.fit(&all);
         let mut end = 0;
         let ranges = classes.iter().map(|texts| {
             end += texts.len();
@@ -299,7 +303,7 @@ impl Classifier {
                 classes.map(|(range, centroid)| Similarity::new(&texts[range.clone()], centroid));
             (
                 View::new(classes.collect(), &self.relations),
-                self.words.log_odds(terms),
+                [self.words.log_odds(terms), self.words.log_odds(&terms[..terms.len().min(OPENING)]), self.words.log_probabilities(terms)],
             )
         });
         let meaning = self.meaning.as_ref().zip(vector).map(|(index, vector)| {
@@ -364,7 +368,8 @@ impl Comparison<'_> {
             add(&|tool| view.classes[tool].description, 1);
         }
         if let Some((_, odds)) = &self.words {
-            add(&|tool| odds[tool], CANDIDATES);
+            add(&|tool| odds[0][tool], CANDIDATES);
+            add(&|tool| odds[2][tool], 1);
         }
         found.sort_unstable();
         found.dedup();
@@ -384,20 +389,14 @@ impl Comparison<'_> {
         for view in self.views() {
             view.features(tool, &mut features);
         }
-        if let Some((_, odds)) = &self.words {
-            let (tools, topics) = odds.split_at(self.classifier.relations.len());
-            let others = tools.iter().enumerate().filter(|(other, _)| *other != tool);
-            let own = tools[tool];
-            let leads = [
-                own,
-                own - largest(others.map(|(_, odds)| *odds)),
-                own - largest(topics.iter().copied()),
-            ];
-            features.extend(leads.map(|lead| (lead / 10.0).clamp(-3.0, 3.0)));
-            features.extend([
-                own / self.length.max(1) as f32,
-                (self.length as f32).ln_1p() / 3.0,
-            ]);
+        if let Some((_, all)) = &self.words {
+            for odds in all {
+                let (tools, topics) = odds.split_at(self.classifier.relations.len());
+                let others = tools.iter().enumerate().filter(|(other, _)| *other != tool);
+                let rivals = [0.0, largest(others.map(|(_, odds)| *odds)), largest(topics.iter().copied())];
+                features.extend(rivals.map(|rival| ((tools[tool] - rival) / 10.0).clamp(-3.0, 3.0)));
+            }
+            features.extend([all[0][tool] / self.length.max(1) as f32, (self.length as f32).ln_1p() / 3.0]);
         }
         if self.words.is_some() && self.meaning.is_some() {
             features.push(f32::from(self.classifier.is_multilingual()));

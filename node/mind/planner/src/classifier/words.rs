@@ -6,6 +6,10 @@ use rustc_hash::FxHashMap;
 const PAIR: f32 = 0.6;
 /// Fraction of the classes that must use a term for it to be a function word.
 const FUNCTION_SHARE: f32 = 0.13;
+/// Number of passes of the logistic regression over the texts.
+const PASSES: usize = 3;
+/// Its learning rate.
+const STEP: f32 = 1.0;
 /// Added to each count of the general language model.
 const SMOOTHING: f32 = 0.3;
 
@@ -28,6 +32,8 @@ struct Usage {
     followers: f32,
     /// Its weight in the class's centroid, which has length 1.
     weight: f32,
+    /// Its coefficient in the logistic regression.
+    coefficient: f32,
 }
 
 #[derive(Default)]
@@ -91,6 +97,54 @@ impl WordIndex {
         index
     }
 
+    /// Fits a multinomial logistic regression, which learns the words that tell close classes apart. A class has
+    /// coefficients only for its own grams, which keeps it small and quick.
+    pub(crate) fn fit(&mut self, classes: &[Vec<Vec<String>>]) {
+        let labelled = classes.iter().enumerate().flat_map(|(class, texts)| texts.iter().map(move |terms| (class, terms)));
+        let examples: Vec<(usize, Sparse)> = labelled.map(|(class, terms)| (class, self.present(terms))).collect();
+        let mut order: Vec<usize> = (0..examples.len()).collect();
+        for pass in 0..PASSES {
+            order.sort_by_cached_key(|at| crate::tagger::feature((pass, *at)).rotate_left(29));
+            for (class, grams) in order.iter().map(|at| &examples[*at]) {
+                let mut errors: Vec<f32> = self.softmax(grams).iter().map(|log| -log.exp()).collect();
+                errors[*class] += 1.0;
+                for (gram, value) in grams {
+                    for usage in self.grams.get_mut(gram).into_iter().flat_map(|postings| &mut postings.classes) {
+                        usage.coefficient += STEP * value * errors[usage.class as usize];
+                    }
+                }
+            }
+        }
+    }
+
+    /// The grams of `terms`, function words and all, each with the same weight.
+    fn present(&self, terms: &[String]) -> Sparse {
+        let mut all: Vec<Gram> = grams(&self.ids_of(terms)).collect();
+        all.sort_unstable();
+        all.dedup();
+        let weight = (all.len() as f32 / 8.0).max(1.0).sqrt().recip();
+        all.into_iter().map(|gram| (gram, weight)).collect()
+    }
+
+    /// The logarithm of each class's probability under the logistic regression.
+    fn softmax(&self, grams: &Sparse) -> Vec<f32> {
+        let mut scores = vec![0.0; self.sizes.len()];
+        for (gram, value) in grams {
+            for usage in self.usages(*gram) {
+                scores[usage.class as usize] += value * usage.coefficient;
+            }
+        }
+        let best = scores.iter().copied().fold(f32::MIN, f32::max);
+        let total = best + scores.iter().map(|score| (score - best).exp()).sum::<f32>().ln();
+        scores.iter_mut().for_each(|score| *score -= total);
+        scores
+    }
+
+    /// The logarithm of each class's probability for `terms`, once [`WordIndex::fit`] has run.
+    pub(crate) fn log_probabilities(&self, terms: &[String]) -> Vec<f32> {
+        self.softmax(&self.present(terms))
+    }
+
     /// Counts the grams of the next class.
     fn count(&mut self, texts: &[Vec<String>]) {
         let mut counts: FxHashMap<Gram, f32> = FxHashMap::default();
@@ -113,6 +167,7 @@ impl WordIndex {
                 count,
                 followers: followers.get(&gram.0).copied().unwrap_or_default(),
                 weight: 0.0,
+                coefficient: 0.0,
             });
         }
         self.sizes.push((terms, different));
