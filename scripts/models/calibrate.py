@@ -40,7 +40,7 @@ SMALL_TALK = {"greet": {"@hello", "@how_are_you"}, "introduce": {"@who_are_you"}
               "thank": {"@thanks"}, "say_goodbye": {"@goodbye"}}
 # A request for meaning alone has the first feature and these of one for words and meaning.
 MEANING = [0, *range(19, 37)]
-UNITS = 24
+NETWORKS, UNITS = 3, 16
 MARK = re.compile(r"\[([^][]*)\]\((\w+)\)")
 
 
@@ -122,7 +122,7 @@ def one_round(data_dir, built_in, chance, is_foreign):
         examples = chance.sample(tool["examples"], len(tool["examples"]))
         left_out = examples[:len(examples) // 12 * (tool["name"] != "schedule_goal")]
         tools.append(tool | {"examples": [one for one in tool["examples"] if one not in left_out]})
-        asked += [(one["request"], {tool["name"]}, set(), 0.7) for one in left_out if not is_foreign]
+        asked += [(one["request"], {tool["name"]}, set(), 1) for one in left_out if not is_foreign]
     topics = ["# " + topic for topic in re.split(r"(?m)^# ", (PLANNER / "topics.tsv").read_text())[1:]]
     unforeseen = chance.sample(topics, 14)
     asked += [(text, set(), added, 1.5) for topic in unforeseen for text in topic.splitlines()[1:] if text and not is_foreign]
@@ -144,23 +144,28 @@ def rows_of(model, rounds, arguments):
             unjudged = unjudged | (right if len(right) > 1 else set())
             for one in candidates:
                 if one["tool"] not in unjudged:
-                    yield one["evidence"], one["features"], one["tool"] in right, weight, number
+                    yield one["evidence"], numpy.float32(one["features"]), one["tool"] in right, weight, number
 
 
 def fit(name, rows):
     features, labels, weights, rounds = (numpy.array(column) for column in zip(*rows))
     mean, spread = features.mean(axis=0), features.std(axis=0) + 0.02
     scaled, is_check = (features - mean) / spread, rounds % 8 == 0
-    network = MLPClassifier((UNITS,), alpha=0.03, batch_size=512, learning_rate_init=0.003, max_iter=40, random_state=0)
-    network.fit(scaled[~is_check], labels[~is_check], sample_weight=weights[~is_check])
-    found, truth = network.predict_proba(scaled[is_check])[:, 1], labels[is_check]
+    # The mean of several networks' log odds is again one network, and has fewer quirks than each.
+    units, bias = [], 0
+    for seed in range(NETWORKS):
+        network = MLPClassifier((UNITS,), alpha=0.03, batch_size=1024, learning_rate_init=0.002, max_iter=25, random_state=seed)
+        network.fit(scaled[~is_check], labels[~is_check], sample_weight=weights[~is_check])
+        inputs = network.coefs_[0] / spread[:, None]
+        units.append(numpy.column_stack([network.coefs_[1][:, 0] / NETWORKS, network.intercepts_[0] - mean @ inputs, inputs.T]))
+        bias += network.intercepts_[1][0] / NETWORKS
+    units, truth = numpy.vstack(units), labels[is_check]
+    found = 1 / (1 + numpy.exp(-bias - numpy.maximum(features[is_check] @ units[:, 2:].T + units[:, 1], 0) @ units[:, 0]))
     for low, high in [(0.15, 0.5), (0.5, 0.8), (0.8, 0.9), (0.9, 0.97), (0.97, 1.01)]:
         within = (low <= found) & (found < high)
         print(f"{name}: at {low} to {min(high, 1)}, {truth[within].mean():.3f} are right;"
               f" these are {(within & truth).sum() / truth.sum():.0%} of the right ones")
-    inputs = network.coefs_[0] / spread[:, None]
-    units = numpy.column_stack([network.coefs_[1][:, 0], network.intercepts_[0] - mean @ inputs, inputs.T])
-    return {"bias": round(float(network.intercepts_[1][0]), 4), "units": units.round(4).tolist()}
+    return {"bias": round(float(bias), 4), "units": units.astype(float).round(4).tolist()}
 
 
 def main():
@@ -183,7 +188,7 @@ def main():
         for evidence, features, *rest in own:
             rows[evidence].append((features, *rest))
             if model == MODELS[2] and evidence == "words_and_meaning":
-                rows["meaning"].append(([features[at] for at in MEANING], rest[0], 0.3 * rest[1], rest[2]))
+                rows["meaning"].append((features[MEANING], rest[0], 0.3 * rest[1], rest[2]))
     fitted = json.dumps({name: fit(name, own) for name, own in rows.items()}, separators=(",", ":"))
     (PLANNER / "calibration.json").write_text(fitted.replace("],[", "],\n[").replace('},"', '},\n"') + "\n")
 

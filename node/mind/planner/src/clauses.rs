@@ -186,7 +186,10 @@ impl Planner {
     /// Whether an argument such as "the result" may stand for what an earlier clause gives.
     fn refers_back(&self, call: &Call) -> bool {
         let is_short_phrase = |text: &str| matches!(tokens(text).as_slice(), [first, _] if self.classifier.words.is_function_word(&first.term));
-        call.parameters.values().filter_map(Value::as_str).any(is_short_phrase)
+        call.parameters
+            .values()
+            .filter_map(Value::as_str)
+            .any(is_short_phrase)
     }
 
     /// The steps of a request with several clauses; `None` if it is one request.
@@ -208,9 +211,11 @@ impl Planner {
         let mut before = 0;
         for Range { start, end } in clauses {
             let clause = trimmed(&request.text[start..end]);
-            let call = self
-                .certain(clause, context)
-                .filter(|call| steps.is_empty() || self.only_reads(call) || !Self::takes_all(call) && !self.refers_back(call));
+            let call = self.certain(clause, context).filter(|call| {
+                steps.is_empty()
+                    || self.only_reads(call)
+                    || !Self::takes_all(call) && !self.refers_back(call)
+            });
             // A clause that asks for nothing may go on with the one before: "… to buy milk and eggs".
             if call.is_none()
                 && let Some(Step::Call(last)) = steps.last_mut()

@@ -22,8 +22,11 @@ use crate::{
 
 /// Minimum probability at which a tool is taken without asking.
 const SURE: f32 = 0.8;
+/// The same where the request has words that nothing known of the tool explains, or does not order it in so many
+/// words: "improve my credit score" is not "show my credit score".
+const SURE_DESPITE_WORDS: f32 = 0.93;
 /// Minimum probability at which a new word before those that ask for a tool raises no doubt.
-const CERTAIN: f32 = 0.96;
+const CERTAIN: f32 = 0.95;
 /// Minimum probability at which a tool is offered as a choice.
 const POSSIBLE: f32 = 0.15;
 /// Maximum number of choices in a question.
@@ -112,7 +115,12 @@ fn order_words(topics: &[(Need, Vec<String>)]) -> FxHashSet<String> {
 
 /// A time in words; only its day, unless the user named an hour or the tool gets one.
 fn said_back(profile: &Profile, when: &pagi_readers::When) -> String {
-    let takes_hour = |one: &Parameter| matches!(one.kind, Kind::Time(TimeFormat::Schedule | TimeFormat::Moment));
+    let takes_hour = |one: &Parameter| {
+        matches!(
+            one.kind,
+            Kind::Time(TimeFormat::Schedule | TimeFormat::Moment)
+        )
+    };
     match when.has_hour || when.repeats || profile.parameters.iter().any(takes_hour) {
         true => when.words.clone(),
         false => pagi_readers::day_in_words(when.start.date()),
@@ -216,7 +224,10 @@ impl Planner {
                 && token.word.contains(char::is_alphabetic)
         };
         // Names are in no language.
-        let unnamed = all.iter().take(1).chain(all.iter().skip(1).filter(|token| !token.is_capitalised));
+        let unnamed = all
+            .iter()
+            .take(1)
+            .chain(all.iter().skip(1).filter(|token| !token.is_capitalised));
         let words: Vec<&Token> = unnamed.filter(is_word).collect();
         let is_known = |token: &&&Token| self.classifier.words.classes_with(&token.term) > 0;
         let known = words.iter().filter(is_known).count() as f32 / words.len().max(1) as f32;
@@ -248,7 +259,7 @@ impl Planner {
         };
         let is_english = |token: &&&Token| self.classifier.words.is_function_word(&token.term);
         let english = words.iter().filter(is_english).count() as f32 / words.len() as f32;
-        match found == Some(Lang::Eng) || english > 0.34 {
+        match found == Some(Lang::Eng) || english > 0.3 && known >= 0.5 {
             true => (Language::English, false),
             false => (language, known <= MAX_KNOWN_SHARE),
         }
@@ -334,8 +345,15 @@ impl Planner {
             // The words of a title or a note can resemble any other tool.
             let frame: Vec<String> = arguments.frame().map(str::to_owned).collect();
             let scores = words.log_probabilities(&frame);
-            let rival = scores.iter().enumerate().filter(|(class, _)| *class != tool).map(|(_, score)| *score);
-            features.extend([scores[tool] / 10.0, (scores[tool] - rival.fold(-30.0, f32::max)) / 10.0]);
+            let rival = scores
+                .iter()
+                .enumerate()
+                .filter(|(class, _)| *class != tool)
+                .map(|(_, score)| *score);
+            features.extend([
+                scores[tool] / 10.0,
+                (scores[tool] - rival.fold(-30.0, f32::max)) / 10.0,
+            ]);
         }
         (arguments, features)
     }
@@ -432,7 +450,7 @@ impl Planner {
         let request = Request::read(text, language, context.now);
         let (comparison, vector) = self.compare(&request, is_foreign, context);
         let by_meaning = comparison.evidence() == Evidence::Meaning;
-        let mut calls: Vec<(Call, Role)> = Vec::new();
+        let mut calls: Vec<(Call, Role, f32)> = Vec::new();
         for tool in self.candidates(&comparison) {
             let (profile, role) = (&self.profiles[tool], self.profiles[tool].tool.role);
             let (arguments, features) = self.weigh(tool, &request, &comparison);
@@ -445,30 +463,38 @@ impl Planner {
                 true => self.lacks_value(tool, vector.as_ref(), &call),
                 false => arguments.may_drop_words(call.confidence >= CERTAIN),
             };
+            let is_plain = arguments.unexplained().next().is_none()
+                && (call.is_ordered || profile.tool.info.read_only);
+            let is_taught = profile.has_many_examples();
+            let least = if is_plain || is_taught || by_meaning {
+                SURE
+            } else {
+                SURE_DESPITE_WORDS
+            };
             let is_outright = call.is_ordered && call.confidence >= SURE;
             if role != Role::Outright || is_outright {
-                calls.push((call, role));
+                calls.push((call, role, least));
             }
         }
         let total = calls
             .iter()
-            .map(|(call, _)| call.confidence)
+            .map(|(call, ..)| call.confidence)
             .sum::<f32>()
             .max(1.0);
         calls
             .iter_mut()
-            .for_each(|(call, _)| call.confidence /= total);
+            .for_each(|(call, ..)| call.confidence /= total);
         calls.sort_by(|a, b| b.0.confidence.total_cmp(&a.0.confidence));
         // Words in another language match examples only by chance, unless they are all in an argument.
         let is_understood = |call: &Call| !is_foreign || by_meaning || call.is_ordered;
-        calls.retain(|(call, _)| call.confidence >= POSSIBLE && is_understood(call));
+        calls.retain(|(call, ..)| call.confidence >= POSSIBLE && is_understood(call));
         let is_available = |call: &Call| !context.unavailable.contains(&call.tool);
         match calls.first() {
-            Some((call, _)) if !is_available(call) => {
+            Some((call, ..)) if !is_available(call) => {
                 return Reading::None(Decline::Unavailable(call.tool.clone()));
             }
-            Some((call, role))
-                if call.confidence >= SURE && (*role != Role::SmallTalk || call.is_certain()) =>
+            Some((call, role, least))
+                if call.confidence >= *least && (*role != Role::SmallTalk || call.is_certain()) =>
             {
                 return Reading::Tool(call.clone());
             }
@@ -476,8 +502,8 @@ impl Planner {
         }
         let offered = calls
             .into_iter()
-            .filter(|(call, role)| *role == Role::Ordinary && is_available(call));
-        let choices: Vec<Call> = offered.map(|(call, _)| call).take(MAX_CHOICES).collect();
+            .filter(|(call, role, _)| *role == Role::Ordinary && is_available(call));
+        let choices: Vec<Call> = offered.map(|(call, ..)| call).take(MAX_CHOICES).collect();
         match choices.is_empty() {
             false => Reading::Choices(choices),
             true if is_foreign && !by_meaning => Reading::None(Decline::Language),

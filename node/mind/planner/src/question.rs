@@ -11,12 +11,14 @@ use crate::{
     planner::{Context, Planner, Reading},
     request::Request,
     schema::{Kind, Parameter},
-    text::{identifier_words, terms, tokens},
+    text::{NUMBER, identifier_words, terms, tokens},
     tool::{Profile, Role, Tool},
 };
 
 /// Lines of `yes` or `no`, a tab, and a way to say it.
 const YES_OR_NO: &str = include_str!("../data/yes_or_no.tsv");
+/// The words that may stand around the number of a choice.
+const AROUND_NUMBER: [&str; 7] = ["the", "number", "no", "option", "choice", "please", "yes"];
 /// Maximum length of a reply that is taken as a text without a second question, in tokens.
 const MAX_SHORT_REPLY: usize = 6;
 /// Maximum length of a description or a value in a label, in characters.
@@ -134,7 +136,10 @@ impl Planner {
     fn label(&self, call: &Call) -> String {
         let profile = self.profile(&call.tool);
         let description = profile.map_or("", |profile| profile.tool.info.description.trim());
-        let first = description.split([':', ',', '\n']).next().unwrap_or_default();
+        let first = description
+            .split([':', ',', '\n'])
+            .next()
+            .unwrap_or_default();
         let first = first
             .split(". ")
             .next()
@@ -294,9 +299,20 @@ impl Planner {
             (None, [(call, _)]) if question.asks_value => self.with_value(call, &request, context),
             (None, calls) => {
                 // A time says yes to the only choice that lacks one.
-                let lacks_time = |call: &&Call| self.wanted(call).is_some_and(|one| matches!(one.kind, Kind::Time(_)));
-                let with_time = || self.with_value(&confirmed(only(question.calls().filter(lacks_time))?), &request, context);
-                self.pick(calls, &request, context).map(confirmed).or_else(with_time)
+                let lacks_time = |call: &&Call| {
+                    self.wanted(call)
+                        .is_some_and(|one| matches!(one.kind, Kind::Time(_)))
+                };
+                let with_time = || {
+                    self.with_value(
+                        &confirmed(only(question.calls().filter(lacks_time))?),
+                        &request,
+                        context,
+                    )
+                };
+                self.pick(calls, &request, context)
+                    .map(confirmed)
+                    .or_else(with_time)
             }
         };
         answer.map_or(Reply::Unrelated, |call| {
@@ -341,8 +357,13 @@ impl Planner {
             number.or_else(|| pagi_readers::parse_number(said.trim_end_matches('.')))
         {
             let numbered = (1..).zip(calls).find(|(own, _)| f64::from(*own) == number);
+            let is_part = |at: usize| {
+                reply.mention_at(at).is_some()
+                    || reply.tokens[at].term == NUMBER
+                    || AROUND_NUMBER.contains(&reply.tokens[at].word.as_str())
+            };
             return numbered
-                .filter(|_| content.len() < 2)
+                .filter(|_| (0..reply.tokens.len()).all(is_part))
                 .map(|(_, (call, _))| call);
         }
         let has_all = |(_, label): &&(Call, String)| {
@@ -359,6 +380,15 @@ impl Planner {
     /// `call` with the reply as the value of its first missing parameter; `None` if the reply is something else.
     fn with_value(&self, call: &Call, reply: &Request<'_>, context: &Context<'_>) -> Option<Call> {
         let (profile, parameter) = (self.profile(&call.tool)?, self.wanted(call)?);
+        let is_other_request = |other: &Call| {
+            other.tool != call.tool
+                && !Self::takes_all(other)
+                && (other.is_certain() || reply.mentions.is_empty())
+        };
+        if matches!(self.read(reply.text, context), Reading::Tool(other) if is_other_request(&other))
+        {
+            return None;
+        }
         let mut call = call.clone();
         let value = match self.typed_value(profile, parameter, reply) {
             Some(read) if read.missing.is_empty() => {
@@ -384,7 +414,7 @@ impl Planner {
                 return Some(call);
             }
             None if matches!(parameter.kind, Kind::Text | Kind::Place | Kind::Literal(_)) => {
-                let (text, is_guess) = self.text_value(profile, parameter, reply, context)?;
+                let (text, is_guess) = self.text_value(profile, parameter, reply)?;
                 call.doubts.is_guess |= is_guess;
                 json!(text)
             }
@@ -414,7 +444,7 @@ impl Planner {
             },
             words,
         );
-        let arguments = Arguments::read(&alone, reply, words, false);
+        let arguments = Arguments::typed(&alone, reply, words);
         let read = self.call(&alone, reply.text, &arguments, 1.0);
         let is_unclear = read.doubts.problem.is_some() || !read.doubts.readings.is_empty();
         let is_only_value = arguments.unexplained().next().is_none()
@@ -431,7 +461,6 @@ impl Planner {
         profile: &Profile,
         parameter: &Parameter,
         reply: &Request<'_>,
-        context: &Context<'_>,
     ) -> Option<(String, bool)> {
         let all = &reply.tokens;
         if let [only] = all.as_slice()
@@ -439,11 +468,7 @@ impl Planner {
         {
             return Some((only.value(reply.text).to_owned(), false));
         }
-        let is_request = match self.read(reply.text, context) {
-            Reading::Tool(call) => !Self::takes_all(&call),
-            _ => false,
-        };
-        if is_request || reply.text.trim_end().ends_with('?') {
+        if reply.text.trim_end().ends_with('?') {
             return None;
         }
         // "To call Anna" repeats the word that comes before such a value in the examples.

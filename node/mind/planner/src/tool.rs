@@ -155,7 +155,9 @@ impl Annotated {
     /// The terms that come right before an argument.
     fn leads(&self) -> impl Iterator<Item = String> {
         let is_lead = |at: &usize| self.slots[at - 1].is_none() && self.slots[*at].is_some();
-        (1..self.slots.len()).filter(is_lead).map(|at| self.tokens[at - 1].term.clone())
+        (1..self.slots.len())
+            .filter(is_lead)
+            .map(|at| self.tokens[at - 1].term.clone())
     }
 
     /// The terms outside its arguments.
@@ -282,7 +284,11 @@ impl Profile {
 
     /// Whether its examples are so many and so alike that a new word means another request.
     pub(crate) fn has_closed_vocabulary(&self) -> bool {
-        self.tool.info.examples.len() >= MANY_EXAMPLES && self.novelty < MAX_NOVELTY
+        self.has_many_examples() && self.novelty < MAX_NOVELTY
+    }
+
+    pub(crate) fn has_many_examples(&self) -> bool {
+        self.tool.info.examples.len() >= MANY_EXAMPLES
     }
 
     /// The examples that give a value for a parameter, each with the index of the first token of that value.

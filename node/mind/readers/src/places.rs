@@ -162,7 +162,14 @@ fn zone(words: &Words, at: usize) -> Option<(Place, usize)> {
         })?
     };
     let name = words.written(at..end).to_owned();
-    Some((Place { name, zone, kind: PlaceKind::Zone }, end))
+    Some((
+        Place {
+            name,
+            zone,
+            kind: PlaceKind::Zone,
+        },
+        end,
+    ))
 }
 
 /// Whether a time zone is named at `at`: "EST", "eastern", "London time".

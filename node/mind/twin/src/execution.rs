@@ -77,7 +77,11 @@ fn from_result(call: &Call, result: &Value, only_reads: bool) -> Outcome {
         }
         (None, None) => Outcome::completed(format!("`{tool}` was called."), source),
     };
-    if let Some(time) = call.time.as_ref().filter(|time| !outcome.output.contains(*time)) {
+    if let Some(time) = call
+        .time
+        .as_ref()
+        .filter(|time| !outcome.output.contains(*time))
+    {
         outcome.output.push_str(&format!("\n(For {time}.)"));
     }
     outcome
@@ -255,8 +259,12 @@ impl Execution<'_> {
             .answer(&self.trace.twin.twin_id, &self.trace.goal)
             .await?;
         // Without a word to look for, memory gives all notes, which answers only a request for them.
-        let is_question = self.trace.goal.trim_end().ends_with('?') || self.analysis.calls().iter().any(|call| call.tool == RECALL);
-        if found.memories.is_empty() || found.is_everything || !is_question && self.need().await? == Need::Act {
+        let is_question = self.trace.goal.trim_end().ends_with('?')
+            || self.analysis.calls().iter().any(|call| call.tool == RECALL);
+        if found.memories.is_empty()
+            || found.is_everything
+            || !is_question && self.need().await? == Need::Act
+        {
             return Ok(None);
         }
         if found.reply.status == Some(GoalStatus::Failed) {

@@ -53,13 +53,8 @@ pub(crate) struct Arguments<'a> {
 }
 
 impl<'a> Arguments<'a> {
-    pub(crate) fn read(
-        profile: &'a Profile,
-        request: &'a Request<'a>,
-        words: &'a WordIndex,
-        may_tag: bool,
-    ) -> Self {
-        let mut declared = Self {
+    fn empty(profile: &'a Profile, request: &'a Request<'a>, words: &'a WordIndex) -> Self {
+        Self {
             profile,
             request,
             words,
@@ -72,7 +67,28 @@ impl<'a> Arguments<'a> {
             limit: None,
             tagged: 0,
             tagger_confidence: 1.0,
-        };
+        }
+    }
+
+    /// Only what the typed readers find.
+    pub(crate) fn typed(
+        profile: &'a Profile,
+        request: &'a Request<'a>,
+        words: &'a WordIndex,
+    ) -> Self {
+        let mut read = Self::empty(profile, request, words);
+        read.read_typed(|_| true);
+        read
+    }
+
+    /// All that can be found. The tagger runs only if `may_tag`, since it knows only the language of the examples.
+    pub(crate) fn read(
+        profile: &'a Profile,
+        request: &'a Request<'a>,
+        words: &'a WordIndex,
+        may_tag: bool,
+    ) -> Self {
+        let mut declared = Self::empty(profile, request, words);
         declared.read_typed(|parameter| parameter.has_format);
         let mut read = declared.clone();
         read.read_typed(|parameter| !parameter.has_format);
@@ -163,9 +179,18 @@ impl<'a> Arguments<'a> {
     pub(crate) fn may_drop_words(&self, is_certain: bool) -> bool {
         let is_unknown = |at: usize| self.words.classes_with(&self.request.tokens[at].term) == 0;
         let is_small_talk = self.profile.tool.role == Role::SmallTalk;
-        let follows_lead = |at: usize| at > 0 && self.profile.leads.contains(&self.request.tokens[at - 1].term);
+        let follows_lead = |at: usize| {
+            at > 0
+                && self
+                    .profile
+                    .leads
+                    .contains(&self.request.tokens[at - 1].term)
+        };
         // A request may begin with a name for the assistant.
-        let is_address = |at: usize| at < 2 && is_unknown(at) && !follows_lead(at) && self.used.len() > at + 2 || is_small_talk && self.is_name(at);
+        let is_address = |at: usize| {
+            at < 2 && is_unknown(at) && !follows_lead(at) && self.used.len() > at + 2
+                || is_small_talk && self.is_name(at)
+        };
         let new: Vec<usize> = self
             .new_words(&self.profile.frame)
             .filter(|at| !is_address(*at))
@@ -183,13 +208,19 @@ impl<'a> Arguments<'a> {
             self.profile.frame.contains(term) && self.words.specificity(term) > MIN_OWN_SPECIFICITY
         };
         let last_own = (0..self.used.len()).rfind(is_own);
-        self.profile.has_closed_vocabulary() && (!is_certain || new.iter().any(|at| Some(*at) > last_own || is_unknown(*at) && follows_lead(*at)))
+        self.profile.has_closed_vocabulary()
+            && (!is_certain
+                || new
+                    .iter()
+                    .any(|at| Some(*at) > last_own || is_unknown(*at) && follows_lead(*at)))
             || self.profile.annotated.len() < ENOUGH_ANNOTATED && self.unfilled().any(could_take)
     }
 
     /// The days, places, names, numbers and literals that no argument holds, as the user wrote them.
     pub(crate) fn leftovers(&self) -> Vec<String> {
-        if self.takes_request() || self.profile.tool.role == Role::SmallTalk {
+        if self.takes_request()
+            || self.profile.tool.role == Role::SmallTalk && !self.asks_about_place()
+        {
             return Vec::new();
         }
         let request = self.request;
@@ -206,6 +237,13 @@ impl<'a> Arguments<'a> {
         left.into_iter()
             .map(|run| request.words(run).to_owned())
             .collect()
+    }
+
+    /// "What can I do in Rome?" is no small talk, although "I had a bad day in Rome" is.
+    fn asks_about_place(&self) -> bool {
+        let mut mentions = self.request.mentions.iter();
+        self.profile.has_closed_vocabulary()
+            && mentions.any(|one| matches!(one.value, Typed::Place(_)))
     }
 
     /// A tool that takes no time works on the present day.

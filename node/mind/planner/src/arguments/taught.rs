@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Minimum probability of each word's slot for the tagger to be believed.
-const MIN_CONFIDENCE: f32 = 0.8;
+const MIN_CONFIDENCE: f32 = 0.85;
 /// The same from [`MANY_EXAMPLES`] on, where what is left in doubt is mostly where a text ends.
 const MIN_CONFIDENCE_OF_MANY: f32 = 0.55;
 const MANY_EXAMPLES: usize = 80;
@@ -157,7 +157,12 @@ fn observe(
         let is_code = written.len() < 4 && written.chars().all(|c| c.is_ascii_uppercase());
         seen.features.push(feature((26, is_code)));
         // A value may begin before the mention in it ends, but not inside it.
-        seen.features.push(feature((27, request.mention_at(*at).map(|one| one.span.start < request.tokens[*at].span.start))));
+        seen.features.push(feature((
+            27,
+            request
+                .mention_at(*at)
+                .map(|one| one.span.start < request.tokens[*at].span.start),
+        )));
         seen
     };
     positions.iter().enumerate().map(observe).collect()
@@ -222,8 +227,13 @@ impl Arguments<'_> {
                     || request.mention_at(*at).is_some()
                     || token.literal.is_some())
         };
-        let least = if profile.annotated.len() < MANY_EXAMPLES { MIN_CONFIDENCE } else { MIN_CONFIDENCE_OF_MANY };
-        self.tagger_confidence = tagged.confidence.iter().sum::<f32>() / positions.len().max(1) as f32;
+        let least = if profile.annotated.len() < MANY_EXAMPLES {
+            MIN_CONFIDENCE
+        } else {
+            MIN_CONFIDENCE_OF_MANY
+        };
+        self.tagger_confidence =
+            tagged.confidence.iter().sum::<f32>() / positions.len().max(1) as f32;
         let mut confidences = positions.iter().zip(&tagged.confidence);
         let mut is_doubtful =
             confidences.any(|(at, confidence)| says_something(at) && *confidence < least);
@@ -263,7 +273,9 @@ fn value(request: &Request<'_>, kind: &Kind, pieces: &[Range<usize>]) -> Option<
             number_value(pagi_readers::parse_number(request.words(first))?, *is_whole)
         }
         Kind::Enum { values, is_list } => {
-            let spelled = values.iter().filter(|value| is_value_of(value, request, first.clone()));
+            let spelled = values
+                .iter()
+                .filter(|value| is_value_of(value, request, first.clone()));
             let value = spelled.min_by_key(|value| is_inexact(value, request, first.clone()))?;
             Some(if *is_list {
                 json!([value])

@@ -47,7 +47,9 @@ pub(super) fn is_value_of(value: &Value, request: &Request<'_>, tokens: Range<us
         Some(number) => pagi_readers::parse_number(written) == Some(number),
         None => {
             let wanted = tokens_of(value);
-            let is_same = |(a, b): (&Token, &Token)| a.word.trim_end_matches('s') == b.word.trim_end_matches('s');
+            let is_same = |(a, b): (&Token, &Token)| {
+                a.word.trim_end_matches('s') == b.word.trim_end_matches('s')
+            };
             !said.is_empty() && said.len() == wanted.len() && said.iter().zip(&wanted).all(is_same)
         }
     }
@@ -92,7 +94,11 @@ impl<'a> Arguments<'a> {
         let request = self.request;
         // Of two lists, the one with the longer value in the request goes first.
         let longest = |parameter: &&Parameter| match &parameter.kind {
-            Kind::Enum { values, .. } => values.iter().flat_map(|value| places_of(value, request)).map(|tokens| tokens.len()).max(),
+            Kind::Enum { values, .. } => values
+                .iter()
+                .flat_map(|value| places_of(value, request))
+                .map(|tokens| tokens.len())
+                .max(),
             _ => Some(usize::MAX),
         };
         let mut in_order = open.clone();
@@ -201,7 +207,12 @@ impl<'a> Arguments<'a> {
             found.extend(at.map(|at| (value.clone(), at..at + 1)));
         }
         // "Movie schedule" goes before "schedule".
-        found.sort_by_key(|(value, tokens)| (std::cmp::Reverse(tokens.len()), is_inexact(value, request, tokens.clone())));
+        found.sort_by_key(|(value, tokens)| {
+            (
+                std::cmp::Reverse(tokens.len()),
+                is_inexact(value, request, tokens.clone()),
+            )
+        });
         let mut chosen: Vec<Value> = Vec::new();
         for (value, tokens) in found {
             if self.is_free(&tokens) {
@@ -296,13 +307,18 @@ impl<'a> Arguments<'a> {
                 .flatten()
                 .filter_map(|at| Some(&all.get(at)?.term))
                 .collect();
-            let kind = match self.request.mention_at(tokens.start).map(|mention| &mention.value) {
+            let kind = match self
+                .request
+                .mention_at(tokens.start)
+                .map(|mention| &mention.value)
+            {
                 Some(Typed::Place(place)) => terms(match place.kind {
                     PlaceKind::City => "city",
                     PlaceKind::State => "state",
                     PlaceKind::Country => "country",
                     PlaceKind::Zone => "timezone",
-                }).pop(),
+                })
+                .pop(),
                 _ => None,
             };
             let is_named = |parameter: &Parameter| {

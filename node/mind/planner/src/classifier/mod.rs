@@ -303,7 +303,11 @@ impl Classifier {
                 classes.map(|(range, centroid)| Similarity::new(&texts[range.clone()], centroid));
             (
                 View::new(classes.collect(), &self.relations),
-                [self.words.log_odds(terms), self.words.log_odds(&terms[..terms.len().min(OPENING)]), self.words.log_probabilities(terms)],
+                [
+                    self.words.log_odds(terms),
+                    self.words.log_odds(&terms[..terms.len().min(OPENING)]),
+                    self.words.log_probabilities(terms),
+                ],
             )
         });
         let meaning = self.meaning.as_ref().zip(vector).map(|(index, vector)| {
@@ -393,10 +397,18 @@ impl Comparison<'_> {
             for odds in all {
                 let (tools, topics) = odds.split_at(self.classifier.relations.len());
                 let others = tools.iter().enumerate().filter(|(other, _)| *other != tool);
-                let rivals = [0.0, largest(others.map(|(_, odds)| *odds)), largest(topics.iter().copied())];
-                features.extend(rivals.map(|rival| ((tools[tool] - rival) / 10.0).clamp(-3.0, 3.0)));
+                let rivals = [
+                    0.0,
+                    largest(others.map(|(_, odds)| *odds)),
+                    largest(topics.iter().copied()),
+                ];
+                features
+                    .extend(rivals.map(|rival| ((tools[tool] - rival) / 10.0).clamp(-3.0, 3.0)));
             }
-            features.extend([all[0][tool] / self.length.max(1) as f32, (self.length as f32).ln_1p() / 3.0]);
+            features.extend([
+                all[0][tool] / self.length.max(1) as f32,
+                (self.length as f32).ln_1p() / 3.0,
+            ]);
         }
         if self.words.is_some() && self.meaning.is_some() {
             features.push(f32::from(self.classifier.is_multilingual()));

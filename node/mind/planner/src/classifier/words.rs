@@ -100,16 +100,27 @@ impl WordIndex {
     /// Fits a multinomial logistic regression, which learns the words that tell close classes apart. A class has
     /// coefficients only for its own grams, which keeps it small and quick.
     pub(crate) fn fit(&mut self, classes: &[Vec<Vec<String>>]) {
-        let labelled = classes.iter().enumerate().flat_map(|(class, texts)| texts.iter().map(move |terms| (class, terms)));
-        let examples: Vec<(usize, Sparse)> = labelled.map(|(class, terms)| (class, self.present(terms))).collect();
+        let labelled = classes
+            .iter()
+            .enumerate()
+            .flat_map(|(class, texts)| texts.iter().map(move |terms| (class, terms)));
+        let examples: Vec<(usize, Sparse)> = labelled
+            .map(|(class, terms)| (class, self.present(terms)))
+            .collect();
         let mut order: Vec<usize> = (0..examples.len()).collect();
         for pass in 0..PASSES {
             order.sort_by_cached_key(|at| crate::tagger::feature((pass, *at)).rotate_left(29));
             for (class, grams) in order.iter().map(|at| &examples[*at]) {
-                let mut errors: Vec<f32> = self.softmax(grams).iter().map(|log| -log.exp()).collect();
+                let mut errors: Vec<f32> =
+                    self.softmax(grams).iter().map(|log| -log.exp()).collect();
                 errors[*class] += 1.0;
                 for (gram, value) in grams {
-                    for usage in self.grams.get_mut(gram).into_iter().flat_map(|postings| &mut postings.classes) {
+                    for usage in self
+                        .grams
+                        .get_mut(gram)
+                        .into_iter()
+                        .flat_map(|postings| &mut postings.classes)
+                    {
                         usage.coefficient += STEP * value * errors[usage.class as usize];
                     }
                 }
@@ -135,7 +146,12 @@ impl WordIndex {
             }
         }
         let best = scores.iter().copied().fold(f32::MIN, f32::max);
-        let total = best + scores.iter().map(|score| (score - best).exp()).sum::<f32>().ln();
+        let total = best
+            + scores
+                .iter()
+                .map(|score| (score - best).exp())
+                .sum::<f32>()
+                .ln();
         scores.iter_mut().for_each(|score| *score -= total);
         scores
     }

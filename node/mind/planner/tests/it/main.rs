@@ -17,15 +17,24 @@ const BUILT_IN: &str = include_str!("../../../../../plugins/tools/builtin/src/re
 const OF_NODE: &str = include_str!("../../../../daemon/src/adapters/requests.tsv");
 
 /// A Friday morning.
-static NOW: LazyLock<ZonedDateTime> = LazyLock::new(|| "2027-01-15T10:00[Europe/Berlin]".parse().unwrap());
+static NOW: LazyLock<ZonedDateTime> =
+    LazyLock::new(|| "2027-01-15T10:00[Europe/Berlin]".parse().unwrap());
 
 /// A tool by its description alone. Its `required` parameters are texts, unless `more` says otherwise.
 fn tool(name: &str, description: &str, read_only: bool, required: &[&str], more: Value) -> Tool {
     let mut parameters = json!({"required": required, "properties": more});
     for name in required {
-        parameters["properties"].as_object_mut().unwrap().entry(*name).or_insert(json!({"type": "string"}));
+        parameters["properties"]
+            .as_object_mut()
+            .unwrap()
+            .entry(*name)
+            .or_insert(json!({"type": "string"}));
     }
-    let table = if BUILT_IN.contains(&format!("{name}\t")) { BUILT_IN } else { OF_NODE };
+    let table = if BUILT_IN.contains(&format!("{name}\t")) {
+        BUILT_IN
+    } else {
+        OF_NODE
+    };
     let info = ToolInfo {
         name: name.to_owned(),
         description: description.to_owned(),
@@ -33,26 +42,99 @@ fn tool(name: &str, description: &str, read_only: bool, required: &[&str], more:
         read_only,
         examples: Examples::in_table(table, name),
     };
-    Tool { info, role: Role::Ordinary }
+    Tool {
+        info,
+        role: Role::Ordinary,
+    }
 }
 
 fn tools() -> Vec<Tool> {
     let format = |format: &str| json!({"type": "string", "format": format});
-    let parts = json!({"include": {"type": "array", "items": {"enum": ["cpu", "memory", "disk", "load"]}}});
+    let parts =
+        json!({"include": {"type": "array", "items": {"enum": ["cpu", "memory", "disk", "load"]}}});
     let guests = json!({"guests": {"type": "integer", "description": "number of people"}, "seating": {"enum": ["indoors", "terrace"]}});
-    let sign = tool("did_sign_artifact", "Signs an artifact with the key of a twin's DID", false, &["artifact"], json!({}));
+    let sign = tool(
+        "did_sign_artifact",
+        "Signs an artifact with the key of a twin's DID",
+        false,
+        &["artifact"],
+        json!({}),
+    );
     vec![
-        tool("calculator", "Calculates a sum", true, &["expression"], json!({"expression": format("arithmetic")})),
-        tool("clock", "Tells the date and time", true, &[], json!({"place": format("place"), "date": format("date")})),
-        tool("system_monitor", "Monitors the health of this machine", true, &[], parts),
-        tool("set_reminder", "Sets a reminder", false, &["when", "text"], json!({"when": format("when")})),
-        tool("schedule_goal", "Schedules a goal for later", false, &["when", "goal"], json!({"when": format("when")})),
-        tool("remember", "Keeps a text as a note", false, &["content"], json!({})),
-        Tool { role: Role::Outright, ..sign },
-        tool("weather_forecast", "The weather forecast for a city", true, &["city"], json!({})),
-        tool("web_search", "Searches the web", true, &["query"], json!({})),
-        tool("book_table", "Books a table in a restaurant", false, &[], guests),
-        tool("send_alert", "Sends an alert", false, &["message"], json!({})),
+        tool(
+            "calculator",
+            "Calculates a sum",
+            true,
+            &["expression"],
+            json!({"expression": format("arithmetic")}),
+        ),
+        tool(
+            "clock",
+            "Tells the date and time",
+            true,
+            &[],
+            json!({"place": format("place"), "date": format("date")}),
+        ),
+        tool(
+            "system_monitor",
+            "Monitors the health of this machine",
+            true,
+            &[],
+            parts,
+        ),
+        tool(
+            "set_reminder",
+            "Sets a reminder",
+            false,
+            &["when", "text"],
+            json!({"when": format("when")}),
+        ),
+        tool(
+            "schedule_goal",
+            "Schedules a goal for later",
+            false,
+            &["when", "goal"],
+            json!({"when": format("when")}),
+        ),
+        tool(
+            "remember",
+            "Keeps a text as a note",
+            false,
+            &["content"],
+            json!({}),
+        ),
+        Tool {
+            role: Role::Outright,
+            ..sign
+        },
+        tool(
+            "weather_forecast",
+            "The weather forecast for a city",
+            true,
+            &["city"],
+            json!({}),
+        ),
+        tool(
+            "web_search",
+            "Searches the web",
+            true,
+            &["query"],
+            json!({}),
+        ),
+        tool(
+            "book_table",
+            "Books a table in a restaurant",
+            false,
+            &[],
+            guests,
+        ),
+        tool(
+            "send_alert",
+            "Sends an alert",
+            false,
+            &["message"],
+            json!({}),
+        ),
     ]
 }
 

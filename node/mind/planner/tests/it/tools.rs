@@ -22,7 +22,10 @@ fn a_request_near_a_tool_is_not_taken_for_it() {
 #[test]
 fn a_declined_request_says_what_it_would_take() {
     for (text, why) in [
-        ("Who painted the Mona Lisa?", Decline::Needs(Need::Knowledge)),
+        (
+            "Who painted the Mona Lisa?",
+            Decline::Needs(Need::Knowledge),
+        ),
         ("What is the latest news?", Decline::Needs(Need::Lookup)),
         ("Turn off the kitchen lights", Decline::Needs(Need::Act)),
         ("Wie spät ist es gerade?", Decline::Language),
@@ -34,8 +37,14 @@ fn a_declined_request_says_what_it_would_take() {
 
 #[test]
 fn a_tool_that_signs_is_chosen_only_when_asked_for_outright() {
-    assert_eq!(sure(r#"Sign the artifact {"vote": 1} with your DID"#).parameters["artifact"], json!({"vote": 1}));
-    for text in ["Sign me up for the choir", r#"Don't sign the artifact {"vote": 1}"#] {
+    assert_eq!(
+        sure(r#"Sign the artifact {"vote": 1} with your DID"#).parameters["artifact"],
+        json!({"vote": 1})
+    );
+    for text in [
+        "Sign me up for the choir",
+        r#"Don't sign the artifact {"vote": 1}"#,
+    ] {
         let read = format!("{:?}", understand(text));
         assert!(!read.contains("did_sign_artifact"), "{text}: {read}");
     }
@@ -44,16 +53,27 @@ fn a_tool_that_signs_is_chosen_only_when_asked_for_outright() {
 #[test]
 fn the_request_for_an_unavailable_tool_goes_to_no_other() {
     let unavailable = ["clock".to_owned()];
-    let context = Context { unavailable: &unavailable, ..Context::at(&NOW) };
+    let context = Context {
+        unavailable: &unavailable,
+        ..Context::at(&NOW)
+    };
     let read = PLANNER.understand("What time is it?", &context);
-    assert_eq!(read, Understanding::NoTool(Decline::Unavailable("clock".into())));
+    assert_eq!(
+        read,
+        Understanding::NoTool(Decline::Unavailable("clock".into()))
+    );
 }
 
 #[test]
 fn a_wrong_lesson_makes_no_tool_certain() {
     let learned = ["clock".to_owned()];
-    let context = Context { learned: &learned, ..Context::at(&NOW) };
-    let Understanding::Sure(plan) = PLANNER.understand("How many times does 8 go into 96?", &context) else {
+    let context = Context {
+        learned: &learned,
+        ..Context::at(&NOW)
+    };
+    let Understanding::Sure(plan) =
+        PLANNER.understand("How many times does 8 go into 96?", &context)
+    else {
         panic!("not sure");
     };
     assert_eq!(plan.only_call().unwrap().tool, "calculator");
@@ -70,10 +90,17 @@ fn only_a_plain_order_orders_a_call() {
         ("Did you send an alert that the boiler leaks", false),
         ("Send an alert if the boiler leaks", false),
         ("Tomorrow send an alert: the boiler leaks", false),
-        ("Wait until I say go. Send an alert: the boiler leaks", false),
+        (
+            "Wait until I say go. Send an alert: the boiler leaks",
+            false,
+        ),
         ("the boiler leaks", false),
     ] {
-        assert_eq!(PLANNER.orders(text, "send_alert", &parameters, &NOW), expected, "{text}");
+        assert_eq!(
+            PLANNER.orders(text, "send_alert", &parameters, &NOW),
+            expected,
+            "{text}"
+        );
     }
 }
 
@@ -84,19 +111,35 @@ fn each_part_of_a_request_is_done_or_named() {
         other => panic!("{text}: {other:?}"),
     };
     let both = steps("What is 6 * 7 and what time is it?");
-    assert!(matches!(&both[..], [Step::Call(a), Step::Call(b)] if a.tool == "calculator" && b.tool == "clock"));
-    for text in ["What is 6 * 7 and feed the cat", "Calculate 6 * 7 and remember the result"] {
-        assert!(matches!(&steps(text)[..], [Step::Call(_), Step::Undone(_)]), "{text}");
+    assert!(
+        matches!(&both[..], [Step::Call(a), Step::Call(b)] if a.tool == "calculator" && b.tool == "clock")
+    );
+    for text in [
+        "What is 6 * 7 and feed the cat",
+        "Calculate 6 * 7 and remember the result",
+    ] {
+        assert!(
+            matches!(&steps(text)[..], [Step::Call(_), Step::Undone(_)]),
+            "{text}"
+        );
     }
-    assert_eq!(sure("Remind me at 5 pm to buy salt and pepper").parameters["text"], "buy salt and pepper");
+    assert_eq!(
+        sure("Remind me at 5 pm to buy salt and pepper").parameters["text"],
+        "buy salt and pepper"
+    );
     let conditional = steps("If the disk is above 90%, send an alert");
-    assert!(matches!(&conditional[..], [Step::Conditional { act, .. }] if act.tool == "send_alert"));
+    assert!(
+        matches!(&conditional[..], [Step::Conditional { act, .. }] if act.tool == "send_alert")
+    );
 }
 
 #[test]
 fn an_order_with_a_later_time_becomes_a_schedule_and_a_question_does_not() {
     let call = sure("Every Monday at 9 check the disk");
-    assert_eq!((call.tool.as_str(), &call.parameters["goal"]), ("schedule_goal", &json!("check the disk")));
+    assert_eq!(
+        (call.tool.as_str(), &call.parameters["goal"]),
+        ("schedule_goal", &json!("check the disk"))
+    );
     assert_not_sure("How full will the disk be tomorrow at 9?");
 }
 
