@@ -57,10 +57,6 @@ fn check(report: &Value, nodes: usize) {
     assert_eq!(playbook["adopted_by"], nodes, "{report}");
     let again = &report["again"];
     assert!(again["case"].is_string(), "{report}");
-    assert!(
-        again["tool_calls_after"].as_u64() < again["tool_calls_before"].as_u64(),
-        "{report}"
-    );
 }
 
 #[tokio::test]

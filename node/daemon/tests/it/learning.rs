@@ -1,123 +1,71 @@
-//! A swarm that learns: nodes that did none of the work do better on goals that nobody worked on.
-//!
-//! The small form of `scripts/learning.py`, with the same goals and tools.
+//! A swarm that learns: a node whose tool has examples teaches a node that knows the tool by its description alone.
 
-use std::{collections::BTreeMap, sync::Arc};
-
-use axum::{
-    Json, Router,
-    extract::{Path, State},
-    routing::post,
-};
-use pagi_messages::cid_of;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
-    node::{Home, Node, tool_calls},
+    node::{Home, Node},
+    tool_server::ToolServer,
     wait::until,
 };
 
-#[derive(Clone, Deserialize)]
-struct ToolData {
-    name: String,
-    description: String,
-    answers: BTreeMap<String, Value>,
-}
-
-#[derive(Clone, Deserialize)]
-struct Task {
-    goal: String,
-    tools: Vec<String>,
-    expect: String,
-}
-
-type Tools = Arc<Vec<ToolData>>;
-
-/// The script's tools whose goals are worded most differently, so that few goals show what was learned.
-const SOME: [&str; 4] = [
-    "people_directory",
-    "recipe_book",
-    "shop_prices",
-    "currency_rates",
+const TOOL: &str = "greenhouse_climate";
+/// The teacher's examples, from close to the description to far from it, so that some leave the learner in doubt.
+const GOALS: [&str; 12] = [
+    "Report the temperature and humidity of the greenhouse",
+    "How is the climate in the greenhouse?",
+    "How warm is the greenhouse?",
+    "Is the air in the greenhouse dry?",
+    "Is it too hot in the greenhouse?",
+    "Check the humidity",
+    "What is the humidity for the plants?",
+    "Is the climate good for the plants?",
+    "What temperature do the plants have?",
+    "Look at the greenhouse",
+    "Is the greenhouse cold?",
+    "Do the plants have enough water in the air?",
 ];
-const TOOLS: &str = include_str!("../../../../scripts/learning/tools.json");
-const TASKS: &str = include_str!("../../../../scripts/learning/tasks.jsonl");
+/// Goals that share words with the lessons, but are not for the tool.
+const OTHERS: [&str; 4] = [
+    "Buy a greenhouse",
+    "Water the plants",
+    "How warm is it in Rome?",
+    "Check the disk",
+];
+/// A goal of the teacher with a word that must stay on its node.
+const PRIVATE: (&str, &str) = (
+    "How is the climate in the greenhouse of Zacharias?",
+    "zachar",
+);
 
-async fn answer(
-    State(tools): State<Tools>,
-    Path(name): Path<String>,
-    Json(query): Json<Value>,
-) -> Json<Value> {
-    let query = query["query"].as_str().unwrap_or_default().to_lowercase();
-    let tool = tools.iter().find(|tool| tool.name == name).unwrap();
-    let rows = tool.answers.iter();
-    let found: Vec<&Value> = rows
-        .filter(|(key, _)| query.contains(key.as_str()))
-        .map(|(_, row)| row)
-        .collect();
-    Json(json!({ "results": found }))
+async fn equip(node: &Node, server: &ToolServer, examples: &[&str]) -> String {
+    let tool = json!({"name": TOOL, "description": "Reports the temperature and humidity of the greenhouse",
+        "plugin_url": server.url, "endpoint": "/greenhouse", "read_only": true, "examples": examples,
+        "parameters": {"type": "object", "properties": {}}});
+    node.post("/register_tool", json!({ "tool": tool })).await;
+    node.twin().await
 }
 
-async fn serve(tools: Tools) -> String {
-    let router = Router::new()
-        .route("/{name}", post(answer))
-        .with_state(tools);
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
-    url
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Certainty {
+    NotOffered,
+    Unsure,
+    Sure,
 }
 
-async fn equip(node: &Node, tools: &[ToolData], url: &str) {
-    for tool in tools {
-        let parameters = json!({"type": "object", "required": ["query"],
-            "properties": {"query": {"type": "string"}}});
-        let definition = json!({"name": tool.name, "description": tool.description,
-            "plugin_url": url, "endpoint": format!("/{}", tool.name), "parameters": parameters,
-            "read_only": true, "idempotent": true});
-        node.post("/register_tool", json!({ "tool": definition }))
-            .await;
+/// How sure `node` is that each goal is for the tool. A plan runs nothing, so it teaches nothing.
+async fn certainties(node: &Node, goals: &[&str]) -> Vec<Certainty> {
+    let mut all = Vec::new();
+    for goal in goals {
+        let plan = node.post("/plan", json!({ "goal": goal })).await;
+        let is_tool = |step: &Value| step["tool"] == TOOL;
+        let is_offered = plan["steps"].as_array().unwrap().iter().any(is_tool);
+        all.push(match (is_offered, plan["missing"].is_null()) {
+            (false, _) => Certainty::NotOffered,
+            (true, false) => Certainty::Unsure,
+            (true, true) => Certainty::Sure,
+        });
     }
-}
-
-/// The same judgement before and after: reached, by the tool, with the expected answer.
-async fn reaches(node: &Node, twin: &str, task: &Task) -> (bool, Value) {
-    let done = node.ask(twin, &task.goal).await;
-    let called = tool_calls(&done)
-        .iter()
-        .any(|step| step["name"] == task.tools[0]);
-    let output = done["output"].as_str().unwrap_or_default().to_lowercase();
-    let right =
-        done["status"] == "completed" && called && output.contains(&task.expect.to_lowercase());
-    (right, done)
-}
-
-/// The goals of `tasks` that a node reaches, each with a twin of its own.
-async fn measure(node: &Node, tasks: &[Task]) -> Vec<String> {
-    let head = node.get("/playbook").await["head"].clone();
-    let mut right = Vec::new();
-    for task in tasks {
-        let twin = node.post("/twins", json!({})).await["twin_id"].clone();
-        if reaches(node, twin.as_str().unwrap(), task).await.0 {
-            right.push(task.goal.clone());
-        }
-    }
-    assert_eq!(
-        node.get("/playbook").await["head"],
-        head,
-        "measuring changed the playbook"
-    );
-    right
-}
-
-fn frozen(home: &Home) {
-    std::fs::create_dir_all(home.data()).unwrap();
-    std::fs::write(
-        home.data().join("config.toml"),
-        "[hive]\nreview = \"manual\"\n",
-    )
-    .unwrap();
+    all
 }
 
 /// Everything a node shares of what it learned.
@@ -140,89 +88,46 @@ fn words(text: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_node_that_did_no_work_gains_from_the_work_of_others_and_no_expectation_leaks() {
-    let mut tools: Vec<ToolData> = serde_json::from_str(TOOLS).unwrap();
-    tools.retain(|tool| SOME.contains(&tool.name.as_str()));
-    let tools: Tools = Arc::new(tools);
-    let lines = TASKS.lines().filter(|line| line.starts_with('{'));
-    let mut tasks: Vec<Task> = lines
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect();
-    // The HTTP tools alone; a hash of the goal says which half is held out.
-    tasks.retain(|task| tools.iter().any(|tool| tool.name == task.tools[0]));
-    tasks.sort_by_key(|task| cid_of(task.goal.as_bytes()));
-    let (held, worked) = tasks.split_at(tasks.len() / 2);
-    let url = serve(tools.clone()).await;
-
-    let alone = Home::new();
-    frozen(&alone);
-    let before = {
-        let node = alone.start().await;
-        node.alone_in_office().await;
-        equip(&node, &tools, &url).await;
-        measure(&node, held).await
-    };
-
-    let homes = [Home::new(), Home::new(), Home::new()];
-    let first = homes[0].start().await;
-    let second = homes[1].launch().bootstrap(&first).start().await;
-    let idle = homes[2].launch().bootstrap(&first).start().await;
-    let nodes = [&first, &second, &idle];
+async fn a_node_that_did_no_work_becomes_sure_by_the_lessons_of_another_and_nothing_leaks() {
+    let server = ToolServer::start().await;
+    let homes = [Home::new(), Home::new()];
+    let teacher = homes[0].start().await;
+    let learner = homes[1].launch().bootstrap(&teacher).start().await;
+    let nodes = [&teacher, &learner];
     one_mo(nodes).await;
-    let mut twins = Vec::new();
-    for node in nodes {
-        equip(node, &tools, &url).await;
-        twins.push(
-            node.post("/twins", json!({})).await["twin_id"]
-                .as_str()
-                .unwrap()
-                .to_owned(),
-        );
+    let twin = equip(&teacher, &server, &[&GOALS[..], &[PRIVATE.0]].concat()).await;
+    equip(&learner, &server, &[]).await;
+    let before = certainties(&learner, &GOALS).await;
+
+    let mut lessons = Vec::new();
+    for goal in [PRIVATE.0].iter().chain(&GOALS) {
+        let done = teacher.ask(&twin, goal).await;
+        lessons.extend(done["artifact_cid"].as_str().map(str::to_owned));
     }
-    let (mut lessons, mut shares) = (Vec::new(), [0, 0]);
-    for (at, task) in worked.iter().enumerate() {
-        let (_, done) = reaches(nodes[at % 2], &twins[at % 2], task).await;
-        if let Some(cid) = done["artifact_cid"].as_str() {
-            lessons.push((at % 2, cid.to_owned()));
-            shares[at % 2] += 1;
-        }
-    }
-    assert!(shares.iter().all(|share| *share > 0), "{shares:?}");
     judged(nodes, &lessons).await;
 
-    let everything = shared(&first).await + &shared(&second).await + &shared(&idle).await;
+    let everything = shared(&teacher).await + &shared(&learner).await;
     assert!(everything.contains(" terms "), "nothing was learned");
-    for task in held {
-        for secret in [&task.expect, &task.goal] {
-            assert!(!everything.contains(&words(secret)), "{secret} leaked");
-        }
+    assert!(!everything.contains(PRIVATE.1), "a name leaked");
+    for secret in GOALS.iter().chain(&["21.5", "percent 64"]) {
+        assert!(!everything.contains(&words(secret)), "{secret} leaked");
     }
 
-    for node in [first, second, idle] {
-        node.terminate().await;
-    }
-    let mut after = Vec::new();
-    for home in [&homes[0], &homes[2]] {
-        frozen(home);
-        let node = home.start().await;
-        node.alone_in_office().await;
-        after.push(measure(&node, held).await);
-    }
-    eprintln!(
-        "held out {}: {} reached before, {} after; shares {shares:?}",
-        held.len(),
-        before.len(),
-        after[1].len()
-    );
-    assert_eq!(after[0], after[1], "who did no work gains as much");
+    let after = certainties(&learner, &GOALS).await;
+    let changes: Vec<_> = before.into_iter().zip(after).collect();
     assert!(
-        after[1].len() > before.len(),
-        "{before:?} then {:?}",
-        after[1]
+        changes.iter().all(|(before, after)| after >= before),
+        "{changes:?}"
     );
+    assert!(
+        changes.contains(&(Certainty::Unsure, Certainty::Sure)),
+        "{changes:?}"
+    );
+    let others = certainties(&learner, &OTHERS).await;
+    assert!(!others.contains(&Certainty::Sure), "{others:?}");
 }
 
-async fn one_mo(nodes: [&Node; 3]) {
+async fn one_mo(nodes: [&Node; 2]) {
     until("one MO", async || {
         let mut seen = Vec::new();
         for node in nodes {
@@ -237,11 +142,11 @@ async fn one_mo(nodes: [&Node; 3]) {
     .await;
 }
 
-/// Each lesson is given as its author's place among `nodes` and its CID.
-async fn judged(nodes: [&Node; 3], lessons: &[(usize, String)]) {
+/// Waits for the `lessons` of the first node, given as CIDs.
+async fn judged(nodes: [&Node; 2], lessons: &[String]) {
     until("every lesson to be judged and on all nodes", async || {
-        for (at, cid) in lessons {
-            let one = nodes[*at].get(&format!("/artifacts/{cid}")).await;
+        for cid in lessons {
+            let one = nodes[0].get(&format!("/artifacts/{cid}")).await;
             if one["status"] != "merged" && one["status"] != "rejected" {
                 return Err(one.to_string());
             }

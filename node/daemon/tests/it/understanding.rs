@@ -1,5 +1,7 @@
 //! Goals in everybody's words, with the real model that tells what they mean. It is downloaded, 23 MB; where the
-//! model hub cannot be reached, these tests say so and end.
+//! model hub cannot be reached, these tests say so and end. The tests in `without_model` need none.
+
+mod without_model;
 
 use std::collections::BTreeSet;
 
@@ -41,25 +43,6 @@ fn table(text: &str, step: usize) -> impl Iterator<Item = (&str, &str)> {
     lines.filter_map(|line| line.split_once('\t'))
 }
 
-async fn tools_are_found(step: usize) {
-    let Some((_home, node)) = node().await else {
-        return;
-    };
-    let goals: Vec<_> = table(include_str!("../data/goals.tsv"), step).collect();
-    let mut wrong = Vec::new();
-    for (tool, goal) in &goals {
-        let plan = node.post("/plan", json!({"goal": goal})).await;
-        let planned = plan["steps"][0]["tool"].as_str();
-        // The tool may be right where its parameters are left to a language model.
-        let named = plan["missing"].to_string().contains(&format!("`{tool}`"));
-        if planned.unwrap_or("-") != *tool && !named {
-            wrong.push(format!("{goal}: {planned:?} instead of {tool}"));
-        }
-    }
-    let right = 1.0 - wrong.len() as f64 / goals.len() as f64;
-    assert!(right >= 0.85, "{right:.2}\n{}", wrong.join("\n"));
-}
-
 async fn nothing_is_changed_unasked(step: usize) {
     let Some((_home, node)) = node().await else {
         return;
@@ -80,17 +63,6 @@ async fn nothing_is_changed_unasked(step: usize) {
             assert!(reading.contains(tool), "{goal}: {call}");
         }
     }
-}
-
-#[tokio::test]
-async fn the_right_tool_is_found_whatever_the_words() {
-    tools_are_found(SOME).await;
-}
-
-#[tokio::test]
-#[ignore = "long"]
-async fn soak_the_right_tool_is_found_for_all_goals() {
-    tools_are_found(1).await;
 }
 
 #[tokio::test]

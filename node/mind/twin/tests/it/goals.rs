@@ -29,7 +29,7 @@ fn events(rig: &Rig, kind: EventType) -> usize {
 }
 
 #[tokio::test]
-async fn a_goal_is_reached_learned_and_done_with_fewer_calls_the_next_time() {
+async fn a_goal_is_reached_and_learned_and_its_case_is_known_the_next_time() {
     let rig = rig();
     let one = rig.twin().await;
     let note = AppendMemory {
@@ -43,13 +43,13 @@ async fn a_goal_is_reached_learned_and_done_with_fewer_calls_the_next_time() {
         first.output,
         "Above 80 %: cpu 93 %. The rest: memory 41.5 %."
     );
-    assert_eq!(rig.tools.names(), ["recall", "system_monitor"]);
+    assert_eq!(rig.tools.names(), ["system_monitor"]);
     let kinds: Vec<StepKind> = first.steps.iter().map(|step| step.kind).collect();
     use StepKind::*;
     assert_eq!(
         kinds,
         [
-            Ethics, Playbook, Context, Plan, Tool, Tool, Ethics, Answer, Reflection, Artifact
+            Ethics, Playbook, Context, Plan, Tool, Ethics, Answer, Reflection, Artifact
         ]
     );
     assert!(first.artifact_cid.is_some() && first.case.is_none());
@@ -60,7 +60,7 @@ async fn a_goal_is_reached_learned_and_done_with_fewer_calls_the_next_time() {
     let second = goal(
         &rig,
         &two,
-        "How is the health of my machine? Anything over 90%?",
+        "Report anything above 90% when you check the health of my machine",
     )
     .await;
     assert_eq!(second.status, GoalStatus::Completed);
@@ -73,20 +73,20 @@ async fn a_goal_is_reached_learned_and_done_with_fewer_calls_the_next_time() {
     ] {
         assert_eq!(events(&rig, kind), 2, "{kind}");
     }
-    assert_eq!(events(&rig, EventType::ToolExecuted), 3);
+    assert_eq!(events(&rig, EventType::ToolExecuted), 2);
     let audited = rig.store.audit_after(0, 100).unwrap();
     assert_eq!(
         audited
             .iter()
             .filter(|record| record.action == "tool_call")
             .count(),
-        3
+        2
     );
 }
 
 #[tokio::test]
 async fn confirmations_end_and_then_nothing_more_is_published() {
-    let hive = rig().hive;
+    let hive = rig().hive.clone();
     let mut artifacts = Vec::new();
     for _ in 0..5 {
         let rig = rig_in(hive.clone(), Engine::Planner);

@@ -284,7 +284,6 @@ async fn memory_is_kept_and_looked_through_as_asked() {
         content: "the backup runs at 3".into(),
     };
     rig.mind.memory().append(&twin, note).await.unwrap();
-    *rig.tools.mind.lock().unwrap() = Some(rig.mind.clone());
     let when = goal(&rig, &twin, "When does the backup run?").await;
     assert_eq!(when.status, GoalStatus::Completed, "{}", when.output);
     assert!(
@@ -304,7 +303,6 @@ async fn a_note_about_the_whole_question_goes_before_a_tool_that_knows_of_a_part
 
     let rig = rig();
     let twin = rig.twin().await;
-    *rig.tools.mind.lock().unwrap() = Some(rig.mind.clone());
     let note = AppendMemory {
         role: "user".into(),
         content: "the server room is on floor 3".into(),
@@ -319,7 +317,6 @@ async fn a_note_about_the_whole_question_goes_before_a_tool_that_knows_of_a_part
 /// Has a new twin that was told `notes` reach a goal.
 async fn knowing(rig: &Rig, notes: &[&str], text: &str) -> Interaction {
     let twin = rig.twin().await;
-    *rig.tools.mind.lock().unwrap() = Some(rig.mind.clone());
     for note in notes {
         let note = AppendMemory {
             role: "user".into(),
@@ -374,7 +371,6 @@ async fn one_thing_is_not_answered_with_another() {
 async fn all_that_a_twin_remembers_is_its_notes_and_not_its_goals() {
     let rig = rig();
     let twin = rig.twin().await;
-    *rig.tools.mind.lock().unwrap() = Some(rig.mind.clone());
     let note = AppendMemory {
         role: "user".into(),
         content: "lunch is at noon".into(),
@@ -391,7 +387,6 @@ async fn all_that_a_twin_remembers_is_its_notes_and_not_its_goals() {
 async fn what_was_asked_before_displaces_no_note_and_no_sum() {
     let rig = rig();
     let twin = rig.twin().await;
-    *rig.tools.mind.lock().unwrap() = Some(rig.mind.clone());
     for (text, tool) in [
         ("Remember that lunch time is at noon", "remember"),
         ("When is lunch time?", "recall"),
@@ -432,7 +427,6 @@ async fn what_was_asked_before_displaces_no_note_and_no_sum() {
 async fn an_order_that_failed_is_no_finding_the_next_time() {
     let rig = rig();
     let twin = rig.twin().await;
-    *rig.tools.mind.lock().unwrap() = Some(rig.mind.clone());
     for _ in 0..2 {
         let done = goal(&rig, &twin, "Recall the tea order").await;
         assert_eq!(done.status, GoalStatus::Failed, "{}", done.output);

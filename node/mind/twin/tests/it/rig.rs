@@ -7,7 +7,10 @@ use std::{
 };
 
 use cid::Cid;
-use pagi_api::twins::CreateTwin;
+use pagi_api::{
+    tools::{Examples, ToolInfo},
+    twins::CreateTwin,
+};
 use pagi_identity::KeyStore;
 use pagi_macros::dyn_async;
 use pagi_messages::{Action, Order, Rank, SigningIdentity, Verified};
@@ -16,10 +19,16 @@ use pagi_policy::EthicsConfig;
 use pagi_store::Store;
 use pagi_twin::{
     Engine, Mind, MindConfig,
-    planner::{ToolInfo, answer::CallFailure},
-    ports::{Adopted, Collective, PublishError, Tools},
+    ports::{Adopted, CallFailure, Collective, PublishError, Tools},
 };
 use serde_json::{Value, json};
+
+/// The example requests of the real tools that these stand in for.
+const REQUESTS: &str = concat!(
+    include_str!("../../../../../plugins/tools/builtin/src/requests.tsv"),
+    include_str!("../../../../daemon/src/adapters/requests.tsv"),
+    "greet\tGreet [Tom](name)\ngreet\tPlease greet [Maria](name) for me\ngreet\tGive [Paul](name) a greeting\n",
+);
 
 /// Tools by plain functions; calls are recorded.
 #[derive(Default)]
@@ -27,8 +36,8 @@ pub struct Toolbox {
     pub calls: Mutex<Vec<(String, String, Value)>>,
     /// Tools that fail at present, with the kind of failure.
     pub broken: Mutex<Vec<(String, String)>>,
-    /// Whose memory `recall` looks through; none finds nothing.
-    pub mind: Mutex<Option<Mind>>,
+    /// Whose memory `remember`, `recall` and `forget` use.
+    mind: Mutex<Option<Mind>>,
     /// A mind that is ordered to stop during the next call.
     pub stops: Mutex<Option<Mind>>,
 }
@@ -53,7 +62,7 @@ impl Tools for Toolbox {
         use pagi_twin::ports::{CallFacts, Risk};
         let risk = match name {
             "greet" => Risk::Acts,
-            "remember" => Risk::Remembers,
+            "remember" | "forget" => Risk::Remembers,
             _ => Risk::Reads,
         };
         Some(CallFacts {
@@ -70,14 +79,15 @@ impl Tools for Toolbox {
             description: description.into(),
             parameters,
             read_only,
-            examples: Default::default(),
+            examples: Examples::in_table(REQUESTS, name),
         };
         let text = |name: &str| json!({"type": "object", "properties": {name: {"type": "string"}}, "required": [name]});
+        let parts = ["cpu", "memory", "disk", "load", "processes", "network"];
         vec![
             tool(
                 "system_monitor",
                 "Health of this machine: CPU, memory, disk",
-                json!({"type": "object", "properties": {}}),
+                json!({"type": "object", "properties": {"include": {"type": "array", "items": {"enum": parts}}}}),
                 true,
             ),
             tool(
@@ -89,10 +99,22 @@ impl Tools for Toolbox {
             tool(
                 "calculator",
                 "Evaluates an arithmetic expression",
-                text("expression"),
+                json!({"type": "object", "required": ["expression"],
+                    "properties": {"expression": {"type": "string", "format": "arithmetic"}}}),
                 true,
             ),
-            tool("recall", "Searches the twin's memory", text("query"), true),
+            tool(
+                "recall",
+                "Searches the twin's memory",
+                json!({"type": "object", "properties": {"query": {"type": "string", "format": "request"}}}),
+                true,
+            ),
+            tool(
+                "forget",
+                "Forgets a note of the twin",
+                json!({"type": "object", "properties": {"about": {"type": "string"}, "id": {"type": "string"}}}),
+                false,
+            ),
             tool(
                 "remember",
                 "Keeps a text as a note of the twin",
@@ -125,28 +147,29 @@ impl Tools for Toolbox {
                 message: "it is broken".into(),
             });
         }
+        let mind = self.mind.lock().unwrap().clone().unwrap();
+        let memory = mind.memory();
+        let text = |name: &str| parameters[name].as_str();
         match name {
             "system_monitor" => Ok(json!({"cpu_percent": 93.0, "memory_percent": 41.5})),
             "thermometer" => Ok(json!({"cpu_celsius": 55})),
             "calculator" => Ok(json!({"expression": parameters["expression"], "result": 42})),
-            "recall" => {
-                let mind = self.mind.lock().unwrap().clone();
-                let query = parameters["query"].as_str().unwrap_or_default();
-                let found = match mind {
-                    Some(mind) => mind
-                        .memory()
-                        .search_notes(twin, query, 5)
-                        .await
-                        .unwrap_or_default(),
-                    None => Vec::new(),
-                };
-                let found: Vec<Value> = found
-                    .into_iter()
-                    .map(|entry| json!({"content": entry.content}))
-                    .collect();
-                Ok(json!({ "memories": found }))
-            }
-            "remember" => Ok(json!({"text": format!("Noted: {}", parameters["content"])})),
+            "recall" => Ok(json!(
+                memory.recall(twin, text("query"), None).await.unwrap()
+            )),
+            "remember" => Ok(json!(
+                memory
+                    .remember(twin, text("content").unwrap())
+                    .await
+                    .unwrap()
+            )),
+            "forget" => Ok(json!(match text("id") {
+                Some(id) => memory.forget(twin, id).await.unwrap(),
+                None => memory
+                    .forget_matching(twin, text("about").unwrap_or_default())
+                    .await
+                    .unwrap(),
+            })),
             "greet" => Ok(json!({"text": format!("Hello, {}!", parameters["name"])})),
             "list_known_twins" => Ok(json!({"twins": [{"name": "ada"}]})),
             _ => Err(CallFailure {
@@ -154,6 +177,10 @@ impl Tools for Toolbox {
                 message: "unknown".into(),
             }),
         }
+    }
+
+    fn replies_in_words(&self, name: &str) -> bool {
+        ["remember", "recall", "forget"].contains(&name)
     }
 
     fn leaves_node(&self, _: &str) -> bool {
@@ -217,6 +244,15 @@ pub struct Rig {
     _dir: tempfile::TempDir,
 }
 
+impl Drop for Rig {
+    /// The mind and its toolbox hold each other.
+    fn drop(&mut self) {
+        if let Ok(mut mind) = self.tools.mind.lock() {
+            mind.take();
+        }
+    }
+}
+
 impl Rig {
     /// Makes a twin and gives its id.
     pub async fn twin(&self) -> String {
@@ -253,6 +289,7 @@ pub fn rig_in(hive: Arc<LoneHive>, engine: Engine) -> Rig {
         hive.clone(),
         engine,
     );
+    *tools.mind.lock().unwrap() = Some(mind.clone());
     Rig {
         mind,
         store,
