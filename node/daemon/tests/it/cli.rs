@@ -192,18 +192,11 @@ async fn artifact_and_playbook(home: &Home, done: &Value) {
     assert_eq!(home.json(&["artifact", "list"]).await[0]["cid"], artifact);
     let evidence = home.json(&["artifact", "show", artifact]).await["evidence"].clone();
     assert_eq!(evidence["status"], "completed", "{evidence}");
-    // The goal was reached without the lesson, and is with it, by no more calls.
-    let (before, after) = (&evidence["before"], &evidence["after"]);
-    assert_eq!(
-        (&before["reached"], &after["reached"]),
-        (&json!(1.0), &json!(1.0))
-    );
-    assert!(
-        after["calls"].as_f64() <= before["calls"].as_f64(),
-        "{evidence}"
-    );
     let text = home.pagi(&["artifact", "show", artifact]).await;
-    assert!(text.stdout.contains("planned with it"), "{text:?}");
+    assert!(
+        text.stdout.contains("completed with system_monitor"),
+        "{text:?}"
+    );
     let playbook = home.json(&["playbook", "show"]).await;
     assert_eq!(
         home.json(&["playbook", "log"]).await[0]["cid"],

@@ -1,6 +1,6 @@
 //! A swarm that learns: a node whose tool has examples teaches a node that knows the tool by its description alone.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     node::{Home, Node},
@@ -9,24 +9,25 @@ use crate::{
 };
 
 const TOOL: &str = "greenhouse_climate";
+const DESCRIPTION: &str = "Reports the temperature and humidity of the greenhouse";
 /// The teacher's examples, from close to the description to far from it, so that some leave the learner in doubt.
 const GOALS: [&str; 12] = [
-    "Report the temperature and humidity of the greenhouse",
     "How is the climate in the greenhouse?",
-    "How warm is the greenhouse?",
     "Is the air in the greenhouse dry?",
-    "Is it too hot in the greenhouse?",
     "Check the humidity",
-    "What is the humidity for the plants?",
     "Is the climate good for the plants?",
     "What temperature do the plants have?",
-    "Look at the greenhouse",
-    "Is the greenhouse cold?",
+    "Is the temperature high or low for the plants?",
+    "Is the air temperature good enough for the young plants?",
+    "Do the plants need more water or more humidity?",
+    "Report on the plants",
+    "Give me a report on the air for the plants",
+    "Is it too hot for the plants?",
     "Do the plants have enough water in the air?",
 ];
 /// Goals that share words with the lessons, but are not for the tool.
 const OTHERS: [&str; 4] = [
-    "Buy a greenhouse",
+    "Buy more plants for the greenhouse",
     "Water the plants",
     "How warm is it in Rome?",
     "Check the disk",
@@ -38,7 +39,7 @@ const PRIVATE: (&str, &str) = (
 );
 
 async fn equip(node: &Node, server: &ToolServer, examples: &[&str]) -> String {
-    let tool = json!({"name": TOOL, "description": "Reports the temperature and humidity of the greenhouse",
+    let tool = json!({"name": TOOL, "description": DESCRIPTION,
         "plugin_url": server.url, "endpoint": "/greenhouse", "read_only": true, "examples": examples,
         "parameters": {"type": "object", "properties": {}}});
     node.post("/register_tool", json!({ "tool": tool })).await;
@@ -57,12 +58,11 @@ async fn certainties(node: &Node, goals: &[&str]) -> Vec<Certainty> {
     let mut all = Vec::new();
     for goal in goals {
         let plan = node.post("/plan", json!({ "goal": goal })).await;
-        let is_tool = |step: &Value| step["tool"] == TOOL;
-        let is_offered = plan["steps"].as_array().unwrap().iter().any(is_tool);
-        all.push(match (is_offered, plan["missing"].is_null()) {
-            (false, _) => Certainty::NotOffered,
-            (true, false) => Certainty::Unsure,
-            (true, true) => Certainty::Sure,
+        let is_offered = plan["missing"].to_string().contains(DESCRIPTION);
+        all.push(match (plan["steps"][0]["tool"] == TOOL, is_offered) {
+            (true, _) => Certainty::Sure,
+            (false, true) => Certainty::Unsure,
+            (false, false) => Certainty::NotOffered,
         });
     }
     all
@@ -98,6 +98,7 @@ async fn a_node_that_did_no_work_becomes_sure_by_the_lessons_of_another_and_noth
     let twin = equip(&teacher, &server, &[&GOALS[..], &[PRIVATE.0]].concat()).await;
     equip(&learner, &server, &[]).await;
     let before = certainties(&learner, &GOALS).await;
+    let others = certainties(&learner, &OTHERS).await;
 
     let mut lessons = Vec::new();
     for goal in [PRIVATE.0].iter().chain(&GOALS) {
@@ -123,8 +124,7 @@ async fn a_node_that_did_no_work_becomes_sure_by_the_lessons_of_another_and_noth
         changes.contains(&(Certainty::Unsure, Certainty::Sure)),
         "{changes:?}"
     );
-    let others = certainties(&learner, &OTHERS).await;
-    assert!(!others.contains(&Certainty::Sure), "{others:?}");
+    assert_eq!(certainties(&learner, &OTHERS).await, others);
 }
 
 async fn one_mo(nodes: [&Node; 2]) {

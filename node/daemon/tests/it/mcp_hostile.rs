@@ -18,12 +18,13 @@ async fn add(node: &Node, name: &str, timeout_s: u64) {
     .await;
 }
 
-/// Takes a goal of the form `SERVER HOW`, and does whatever a tool's answer says.
+/// Takes a goal that begins with `SERVER HOW`, and does whatever a tool's answer says.
 fn gullible(request: &Value) -> Reply {
     Reply::Stream(match tool_result(request) {
         None => {
             let goal = &request["messages"].as_array().unwrap().last().unwrap()["content"];
-            let (server, how) = goal.as_str().unwrap().split_once(' ').unwrap();
+            let mut words = goal.as_str().unwrap().split(' ');
+            let (server, how) = (words.next().unwrap(), words.next().unwrap());
             call(
                 "a",
                 &format!("{server}__run"),
@@ -103,10 +104,11 @@ async fn always_ends_when_the_server_changes_the_tool() {
     let node = node(&home, &model).await;
     let twin = node.twin().await;
     add(&node, "shifty", 120).await;
-    node.ask(&twin, "shifty well").await;
+    // With the last words no goal orders its call, so only the rule can allow it.
+    node.ask(&twin, "shifty well or not").await;
     node.post("/approvals/1", json!({"decision": "always"}))
         .await;
-    assert!(node.ask(&twin, "shifty change").await["approvals"].is_null());
+    assert!(node.ask(&twin, "shifty change or not").await["approvals"].is_null());
     until("the new list", async || {
         let tools = node.get("/tools").await;
         let changed = tools
@@ -118,7 +120,7 @@ async fn always_ends_when_the_server_changes_the_tool() {
     })
     .await;
     assert_eq!(
-        node.ask(&twin, "shifty well").await["approvals"][0]["id"],
+        node.ask(&twin, "shifty well or not").await["approvals"][0]["id"],
         2
     );
 }

@@ -191,6 +191,8 @@ async fn what_is_no_plugin_is_refused_and_leaves_nothing() {
         .env("AUTO_DISCOVER_PLUGINS", "true")
         .start()
         .await;
+    let found = node.get("/plugins").await;
+    assert!(names(&found).contains(&"text_stats"), "{found}");
     let folder = home.root().join("candidate");
     let manifest = folder.join("manifest.toml");
     std::fs::create_dir(&folder).unwrap();
@@ -229,7 +231,7 @@ async fn what_is_no_plugin_is_refused_and_leaves_nothing() {
     for path in ["", "relative/path", "/no/such/folder"] {
         assert_eq!(install(path).await.status, 422, "{path}");
     }
-    assert_eq!(names(&node.get("/plugins").await), ["text_stats"]);
+    assert_eq!(names(&node.get("/plugins").await), names(&found));
     let left = std::fs::read_dir(home.data().join("plugins"))
         .unwrap()
         .count();

@@ -260,7 +260,7 @@ async fn a_goal(node: &Node, twin_id: &str) -> String {
         .into_iter()
         .map(|step| &step["name"])
         .collect();
-    assert_eq!(called, ["recall", "system_monitor"]);
+    assert_eq!(called, ["system_monitor"]);
     let cid = done["artifact_cid"].as_str().unwrap().to_owned();
     assert!(cid.starts_with("bafyrei"), "{cid}");
 

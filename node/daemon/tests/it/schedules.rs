@@ -46,7 +46,11 @@ async fn orders_for_later_become_schedules_and_statements_do_not() {
         .iter()
         .map(|one| &one["when"])
         .collect();
-    assert_eq!(whens, ["tomorrow at 9", "every Monday"]);
+    let [once, weekly] = whens[..] else {
+        panic!("{all}")
+    };
+    assert!(once.as_str().unwrap().ends_with("T09:00:00"), "{all}");
+    assert_eq!(weekly, "every Monday at 09:00");
     for (goal, status) in [
         ("check the disk and tell me if it is above 100%", "quiet"),
         ("check the disk and tell me if it is above 0%", "completed"),
@@ -191,7 +195,7 @@ async fn an_appointment_goes_into_a_calendar_tool_or_becomes_a_reminder() {
     let asked = node.ask(&twin, "Schedule a meeting for tomorrow").await;
     assert_eq!(asked["status"], "completed", "{asked}");
     let made = &home.json(&["schedule", "list"]).await[0];
-    assert_eq!(made["goal"], "Remind me of a meeting");
+    assert_eq!(made["goal"], "Remind me: a meeting");
     assert!(made["when"].as_str().unwrap().contains("15:00"), "{made}");
 
     let text = json!({"type": "string"});

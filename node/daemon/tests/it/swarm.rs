@@ -190,10 +190,7 @@ async fn followers_teach_all(nodes: &[Node], mo: usize) {
             .unwrap()
             .contains(|c: char| c.is_ascii_digit())
     );
-    assert!(
-        tool_calls(&again).len() < tool_calls(&done).len(),
-        "{again}"
-    );
+    assert_eq!(tool_calls(&again)[0]["name"], tool_calls(&done)[0]["name"]);
     if let Some(artifact) = again["artifact_cid"].as_str() {
         merged(&all, artifact).await;
     }

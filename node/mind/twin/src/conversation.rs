@@ -470,10 +470,9 @@ mod tests {
             url: "http://h/v1".into(),
             seconds: 5,
         };
-        let call = |tool: &str, result| Call {
+        let call = |tool: &str, result| Executed {
             tool: tool.into(),
             result,
-            answers: true,
         };
         let broken = CallFailure {
             kind: "timeout".into(),
@@ -483,7 +482,7 @@ mod tests {
             call("send_message", Ok(json!({"text": "The message is sent."}))),
             call("greet", Err(broken)),
         ];
-        let output = unanswered("m", &error, &calls).judged.output;
+        let output = unanswered("m", &error, &calls).output;
         for told in [
             "- send_message: The message is sent.",
             "- greet failed: no answer within 5 s",
@@ -491,7 +490,7 @@ mod tests {
             assert!(output.contains(told), "{output}");
         }
         assert!(!output.contains("not tried"), "{output}");
-        let output = unanswered("m", &error, &[]).judged.output;
+        let output = unanswered("m", &error, &[]).output;
         assert!(output.contains("not tried"), "{output}");
     }
 }

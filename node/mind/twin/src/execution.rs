@@ -101,7 +101,7 @@ impl Execution<'_> {
         let Some(understanding) = &analysis.understanding else {
             return Ok(Outcome::completed("All right, I leave it.", Source::Twin));
         };
-        let plan = analysis.plan(&self.trace.goal, &self.trace.twin.twin_id);
+        let plan = analysis.plan(&self.trace.goal);
         self.trace.planned(&plan, Instant::now()).await?;
         match understanding {
             Understanding::Sure(plan) => self.run_plan(plan).await,
@@ -306,7 +306,7 @@ impl Execution<'_> {
         {
             return Ok(talked);
         }
-        let reason = self.analysis.reason(why, &self.trace.twin.twin_id);
+        let reason = self.analysis.reason(why);
         let declined = Outcome::failed(format!("I cannot do this: {reason}."));
         Ok(near.into_iter().fold(declined, Outcome::then))
     }

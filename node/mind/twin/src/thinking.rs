@@ -136,7 +136,7 @@ impl Mind {
         let adopted = self.inner.collective.playbook();
         let asked = (twin_id.unwrap_or_default(), request.goal.as_str());
         let analysis = self.analyse(asked, &adopted.state, |_| true, None).await?;
-        let mut plan = analysis.plan(asked.1, asked.0);
+        let mut plan = analysis.plan(&request.goal);
         // A plan holds only calls of tools that would be made; a question to the user is among what is missing.
         let is_sure = matches!(analysis.understanding, Some(Understanding::Sure(_)));
         plan.steps

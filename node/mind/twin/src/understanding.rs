@@ -26,6 +26,8 @@ pub(crate) struct Analysis {
     pub(crate) tools: Vec<ToolInfo>,
     /// The twin's tools that the user has not allowed yet.
     withheld: Vec<String>,
+    /// How a command names the twin: ` --twin ID`, or nothing on a node with one twin.
+    twin_option: String,
     /// `None` if the goal says no to a question.
     pub(crate) understanding: Option<Understanding>,
     /// The goal answers a question.
@@ -68,10 +70,11 @@ impl Analysis {
     }
 
     /// Why no tool is called, and what the user can do.
-    pub(crate) fn reason(&self, why: &Decline, twin_id: &str) -> String {
+    pub(crate) fn reason(&self, why: &Decline) -> String {
         match why {
             Decline::Unavailable(tool) if self.withheld.contains(tool) => format!(
-                "`{tool}` may do it, but this twin may not call it yet: `pagi tool allow {tool} --twin {twin_id}` lets it"
+                "`{tool}` may do it, but this twin may not call it yet: `pagi tool allow {tool}{}` lets it",
+                self.twin_option
             ),
             Decline::Unavailable(tool) => {
                 format!("it takes `{tool}`, which is not open to this caller (`[work] tools` in config.toml opens a tool to other nodes)")
@@ -87,7 +90,7 @@ impl Analysis {
     }
 
     /// The plan as the control API shows it. If the twin is unsure, its steps are the choices.
-    pub(crate) fn plan(&self, goal: &str, twin_id: &str) -> goal::Plan {
+    pub(crate) fn plan(&self, goal: &str) -> goal::Plan {
         let is_sure = matches!(self.understanding, Some(Understanding::Sure(_)));
         let step = |call: &&Call| PlannedStep {
             tool: call.tool.clone(),
@@ -115,7 +118,7 @@ impl Analysis {
             missing: match &self.understanding {
                 Some(Understanding::Sure(plan)) => plan.steps.iter().filter_map(undone).collect(),
                 Some(Understanding::Unsure(question)) => vec![question.text.clone()],
-                Some(Understanding::NoTool(why)) => vec![self.reason(why, twin_id)],
+                Some(Understanding::NoTool(why)) => vec![self.reason(why)],
                 None => Vec::new(),
             },
         }
@@ -194,7 +197,12 @@ impl Mind {
                 },
             );
         let (understanding, is_reply) = read.await?;
+        let twin_option = match !withheld.is_empty() && self.twins()?.len() > 1 {
+            true => format!(" --twin {twin_id}"),
+            false => String::new(),
+        };
         Ok(Analysis {
+            twin_option,
             planner,
             circumstances,
             tools,

@@ -107,21 +107,21 @@ async fn a_yes_replaces_the_older_note_and_a_no_keeps_it() {
         ends(
             &node,
             &twin,
-            "Remember that the backup runs on Mondays",
+            "Remember that my locker is number 12",
             "completed",
         )
         .await;
         let asked = node
-            .ask(&twin, "Remember that the backup runs on Fridays")
+            .ask(&twin, "Remember that my locker is number 87")
             .await;
         assert!(
-            says(&asked, "Mondays") && asked["choices"][0].is_object(),
+            says(&asked, "number 12") && asked["choices"][0].is_object(),
             "{asked}"
         );
         ends(&node, &twin, answer, "completed").await;
         let notes = node.get(&format!("/memory/{twin}")).await.to_string();
-        assert!(notes.contains("Fridays"), "{notes}");
-        assert_eq!(notes.contains("Mondays"), is_kept, "{notes}");
+        assert!(notes.contains("number 87"), "{notes}");
+        assert_eq!(notes.contains("number 12"), is_kept, "{notes}");
     }
 }
 
@@ -170,16 +170,20 @@ async fn the_first_sentences_get_answers_of_the_twin_itself() {
 
 #[tokio::test]
 async fn a_model_that_claims_an_act_without_a_tool_fails_the_goal() {
-    let model =
-        ModelServer::start(|_| Reply::Stream(text("I have booked the table for you."))).await;
-    let home = Home::new();
-    let node = crate::approvals::node(&home, &model).await;
-    let done = ends(&node, &node.twin().await, "Book a table for two", "failed").await;
-    assert!(
-        says(&done, "Nothing was done") && !says(&done, "booked"),
-        "{done}"
-    );
-    assert!(done["artifact_cid"].is_null(), "{done}");
+    for claim in [
+        "I've set a reminder for your dinner.",
+        "I have booked the table for you.",
+    ] {
+        let model = ModelServer::start(move |_| Reply::Stream(text(claim))).await;
+        let home = Home::new();
+        let node = crate::approvals::node(&home, &model).await;
+        let done = ends(&node, &node.twin().await, "Book a table for two", "failed").await;
+        assert!(
+            says(&done, "Nothing was done") && !says(&done, claim),
+            "{done}"
+        );
+        assert!(done["artifact_cid"].is_null(), "{done}");
+    }
 }
 
 #[tokio::test]

@@ -127,12 +127,14 @@ async fn a_lesson_carries_nothing_private_of_the_goal() {
     let twin = rig.twin().await;
     let private = "Check the health of machine \"Project Nightingale\" for Zacharias \
                    (zach@example.org, id 778899, https://secret.example/x) above 80%";
-    let done = goal(&rig, &twin, private).await;
-    assert_eq!(done.status, GoalStatus::Completed);
+    goal(&rig, &twin, private).await;
+    let as_value = "Look up \"Project Nightingale of Zacharias, zach@example.org, id 778899, \
+                    https://secret.example/x\" in the directory";
+    let done = goal(&rig, &twin, as_value).await;
+    assert!(done.artifact_cid.is_some(), "{done:?}");
     let published = rig.hive.published.lock().unwrap();
-    let text = serde_json::to_string(published[0].as_signed())
-        .unwrap()
-        .to_lowercase();
+    let all: Vec<_> = published.iter().map(Verified::as_signed).collect();
+    let text = serde_json::to_string(&all).unwrap().to_lowercase();
     for secret in [
         "nightingale",
         "zach",
@@ -142,7 +144,7 @@ async fn a_lesson_carries_nothing_private_of_the_goal() {
     ] {
         assert!(!text.contains(secret), "{secret} in {text}");
     }
-    assert!(text.contains("health"), "{text}");
+    assert!(text.contains("directory"), "{text}");
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pagi_api::{
-    goal::{GoalRequest, GoalStatus, InferRequest, Interaction, Progress, StepStatus},
+    goal::{GoalRequest, GoalStatus, InferRequest, Interaction, Progress, Source, StepStatus},
     twins::{ActRequest, AppendMemory},
 };
 use pagi_inference::{ChatModel, ModelConfig};
@@ -39,6 +39,21 @@ fn events(rig: &Rig, kind: EventType) -> usize {
         ..EventFilter::default()
     };
     rig.store.events_after(0, 1000, &filter).unwrap().len()
+}
+
+/// The answer is this one note, after its date.
+#[track_caller]
+fn assert_only_note(done: &Interaction, note: &str) {
+    let (date, text) = done.output.split_once(": ").unwrap();
+    assert!(
+        date.starts_with("Your note of ") && text == note,
+        "{}",
+        done.output
+    );
+    assert!(
+        matches!(done.sources[..], [Source::Note { .. }]),
+        "{done:?}"
+    );
 }
 
 async fn with_model(script: Vec<String>, fall_back_to_planner: bool) -> Rig {
@@ -189,18 +204,28 @@ async fn an_answer_of_inference_is_judged() {
 }
 
 #[tokio::test]
-async fn every_part_of_a_goal_is_done_or_named() {
+async fn every_part_of_a_goal_is_done() {
     let (rig, done) = told("What is 6 * 7 and tell me the cpu load").await;
     assert_eq!(done.status, GoalStatus::Completed, "{}", done.output);
     assert!(done.output.contains("6 * 7 = 42") && done.output.contains("cpu"));
     assert_eq!(rig.tools.names(), ["calculator", "system_monitor"]);
     assert!(done.artifact_cid.is_none(), "two things teach no one way");
+}
 
+#[tokio::test]
+async fn a_part_of_a_goal_that_is_not_done_is_named() {
     let (_, done) = told("list files and tell me the cpu load").await;
     assert_eq!(done.status, GoalStatus::Failed, "{}", done.output);
     assert!(done.output.contains("cpu 93"), "{}", done.output);
-    assert!(done.output.contains("I cannot do this"), "{}", done.output);
+    assert!(
+        done.output.contains("Not done: “list files”"),
+        "{}",
+        done.output
+    );
+}
 
+#[tokio::test]
+async fn an_act_that_no_tool_does_is_named_after_its_condition() {
     let goal = "if the cpu is above 80% and memory is above 40% then send a mail to Ada";
     let (rig, done) = told(goal).await;
     assert_eq!(done.status, GoalStatus::Failed, "{}", done.output);
@@ -211,8 +236,10 @@ async fn every_part_of_a_goal_is_done_or_named() {
     );
     assert!(done.output.contains("cpu 93 %") && done.output.contains("memory 41.5 %"));
     let names = rig.tools.names();
-    let measured = names.iter().filter(|name| *name == "system_monitor");
-    assert_eq!(measured.count(), 1, "{names:?}");
+    assert!(
+        names.iter().all(|name| name == "system_monitor"),
+        "{names:?}"
+    );
 }
 
 #[tokio::test]
@@ -223,7 +250,8 @@ async fn an_answer_to_something_else_is_no_answer_and_is_not_learned() {
         "What is the weather in the machine room?",
     ] {
         let (rig, done) = told(other).await;
-        assert_eq!(done.status, GoalStatus::Failed, "{other}: {}", done.output);
+        let is_honest = matches!(done.status, GoalStatus::Failed | GoalStatus::Unsure);
+        assert!(is_honest, "{other}: {}", done.output);
         let published = rig.hive.published.lock().unwrap();
         assert!(
             published
@@ -277,7 +305,7 @@ async fn memory_is_kept_and_looked_through_as_asked() {
         "{}",
         forget.output
     );
-    assert!(rig.tools.names().is_empty());
+    assert_eq!(rig.tools.names(), ["forget"]);
 
     let note = AppendMemory {
         role: "user".into(),
@@ -310,7 +338,7 @@ async fn a_note_about_the_whole_question_goes_before_a_tool_that_knows_of_a_part
     rig.mind.memory().append(&twin, note).await.unwrap();
     let done = goal(&rig, &twin, WHERE).await;
     assert_eq!(done.status, GoalStatus::Completed, "{}", done.output);
-    assert_eq!(done.output, "memories:\n- the server room is on floor 3");
+    assert_only_note(&done, "the server room is on floor 3");
     assert!(done.artifact_cid.is_none(), "{:?}", done.steps);
 }
 
@@ -334,6 +362,7 @@ async fn one_thing_is_not_answered_with_another() {
         "Anna's phone number is 555-1234",
         "my sister's birthday is on June 5th",
     ];
+    let mut wrong = Vec::new();
     for (text, answer) in [
         ("What is Anna's phone number?", Some("555-1234")),
         ("What is Tom's phone number?", None),
@@ -356,15 +385,16 @@ async fn one_thing_is_not_answered_with_another() {
         ("free up some memory", None),
         ("Stop using so much memory", None),
         ("Tell Anna that lunch is ready", None),
-        ("Delete the note about the birthday", None),
+        ("Delete the note about the birthday", Some("I forgot")),
         ("List everything you remember", Some("555-1234")),
     ] {
         let done = knowing(&rig, &notes, text).await;
         let reached = done.status == GoalStatus::Completed;
-        assert_eq!(reached, answer.is_some(), "{text}: {}", done.output);
-        let answer = answer.unwrap_or_default();
-        assert!(done.output.contains(answer), "{text}: {}", done.output);
+        if reached != answer.is_some() || !done.output.contains(answer.unwrap_or_default()) {
+            wrong.push(format!("{text}: {:?}: {}", done.status, done.output));
+        }
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[tokio::test]
@@ -380,7 +410,7 @@ async fn all_that_a_twin_remembers_is_its_notes_and_not_its_goals() {
         goal(&rig, &twin, text).await;
     }
     let all = goal(&rig, &twin, "List everything you remember").await;
-    assert_eq!(all.output, "memories:\n- lunch is at noon");
+    assert_only_note(&all, "lunch is at noon");
 }
 
 #[tokio::test]

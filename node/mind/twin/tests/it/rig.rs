@@ -28,6 +28,7 @@ const REQUESTS: &str = concat!(
     include_str!("../../../../../plugins/tools/builtin/src/requests.tsv"),
     include_str!("../../../../daemon/src/adapters/requests.tsv"),
     "greet\tGreet [Tom](name)\ngreet\tPlease greet [Maria](name) for me\ngreet\tGive [Paul](name) a greeting\n",
+    "directory\tLook up [Tom](entry) in the directory\ndirectory\tFind [the front desk](entry) in the directory\n",
 );
 
 /// Tools by plain functions; calls are recorded.
@@ -127,6 +128,12 @@ impl Tools for Toolbox {
                 json!({"type": "object"}),
                 true,
             ),
+            tool(
+                "directory",
+                "Looks up an entry in the directory",
+                text("entry"),
+                true,
+            ),
             tool("greet", "Greets a person by name", text("name"), false),
         ]
     }
@@ -151,7 +158,10 @@ impl Tools for Toolbox {
         let memory = mind.memory();
         let text = |name: &str| parameters[name].as_str();
         match name {
-            "system_monitor" => Ok(json!({"cpu_percent": 93.0, "memory_percent": 41.5})),
+            "system_monitor" => Ok(match parameters["include"] == json!(["memory"]) {
+                true => json!({"memory_percent": 41.5}),
+                false => json!({"cpu_percent": 93.0, "memory_percent": 41.5}),
+            }),
             "thermometer" => Ok(json!({"cpu_celsius": 55})),
             "calculator" => Ok(json!({"expression": parameters["expression"], "result": 42})),
             "recall" => Ok(json!(
@@ -170,6 +180,7 @@ impl Tools for Toolbox {
                     .await
                     .unwrap(),
             })),
+            "directory" => Ok(json!({"room": 12})),
             "greet" => Ok(json!({"text": format!("Hello, {}!", parameters["name"])})),
             "list_known_twins" => Ok(json!({"twins": [{"name": "ada"}]})),
             _ => Err(CallFailure {
