@@ -26,6 +26,7 @@ pub async fn node(home: &Home, model: &ModelServer) -> Node {
 async fn register(node: &Node, garden: &ToolServer) {
     let tool = json!({"name": "water_garden", "description": "Waters the garden",
         "plugin_url": garden.url, "endpoint": "/greenhouse",
+        "examples": [{"request": "Water the garden by buckets", "parameters": {"unit": "buckets"}}],
         "parameters": {"type": "object", "properties": {"unit": {"type": "string"}}}});
     let registered = node
         .http
@@ -83,8 +84,12 @@ async fn what_a_model_would_change_waits_for_the_user_and_happens_once() {
     let vague = second.ask(&twin, "Water the garden").await;
     assert_eq!(vague["approvals"][0]["parameters"]["unit"], "litres");
     assert!(garden.called.try_recv().is_err(), "the model made that up");
-    second.ask(&twin, "Water the garden, by litres").await;
-    assert_eq!(garden.called.recv().await, Some(json!({"unit": "litres"})));
+    let ordered = second.ask(&twin, "Water the garden, by litres").await;
+    assert_eq!(
+        garden.called.try_recv(),
+        Ok(json!({"unit": "litres"})),
+        "{ordered}"
+    );
 }
 
 #[tokio::test]

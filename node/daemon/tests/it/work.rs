@@ -78,14 +78,14 @@ fn worker<'a>(home: &'a Home, tools: &[&str]) -> Launch<'a> {
     home.launch()
 }
 
-async fn give(node: &Node, goal: &str, needs: &[&str], deadline_s: u64) -> String {
+pub async fn give(node: &Node, goal: &str, needs: &[&str], deadline_s: u64) -> String {
     let body = json!({"goal": goal, "needs": needs, "deadline_s": deadline_s});
     let task = node.post("/swarm/tasks", body).await;
     assert_eq!(task["status"], "open", "{task}");
     task["id"].as_str().unwrap().to_owned()
 }
 
-async fn ended(node: &Node, id: &str) -> Value {
+pub async fn ended(node: &Node, id: &str) -> Value {
     until("the task to end", async || {
         let task = node.get(&format!("/swarm/tasks/{id}")).await;
         if ["done", "failed"].contains(&task["status"].as_str().unwrap()) {

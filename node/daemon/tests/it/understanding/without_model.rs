@@ -7,7 +7,7 @@ use crate::{
     model_server::{ModelServer, Reply, text},
     node::{Home, Node, tool_calls},
     tool_server::ToolServer,
-    wait::until,
+    work::{ended, give},
 };
 
 /// A request for two tools alike, which no classifier can tell apart.
@@ -270,21 +270,15 @@ async fn a_guest_reaches_neither_the_reminders_nor_the_owners_question() {
     let guest = elsewhere.launch().bootstrap(&node).start().await;
     for goal in [LIST, "Cancel all my reminders", "1"] {
         // The tool that it names makes the node take the task.
-        let body = json!({"goal": goal, "needs": ["calculator"], "deadline_s": 60});
-        let id = guest.post("/swarm/tasks", body).await["id"].take();
-        let worked = until("the work to end", async || {
-            let tasks = node.get("/swarm/tasks").await;
-            let mut all = tasks["worked"].as_array().unwrap().iter();
-            let has_ended = |task: &&Value| {
-                task["id"] == id && (task["status"] == "done" || task["status"] == "failed")
-            };
-            all.find(has_ended)
-                .cloned()
-                .ok_or_else(|| tasks.to_string())
-        })
-        .await;
-        assert_eq!(worked["status"], "failed", "{worked}");
-        assert!(!worked.to_string().contains("Anna"), "{worked}");
+        let task = ended(&guest, &give(&guest, goal, &["calculator"], 300).await).await;
+        assert!(
+            task["reason"]
+                .as_str()
+                .unwrap()
+                .contains("I cannot do this"),
+            "{task}"
+        );
+        assert!(!task.to_string().contains("Anna"), "{task}");
     }
     assert!(scheduled(&node).await.contains("Anna"));
     assert!(server.called.try_recv().is_err());
