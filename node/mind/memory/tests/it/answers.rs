@@ -108,7 +108,7 @@ async fn a_model_finds_more_and_answers_no_near_miss() {
     assert!(size() < before, "its embedding is still stored");
     let next = "the radiator in the hall leaks";
     rig.note(next).await;
-    assert_eq!(rig.search("boiler heating", 1).await, [next]);
+    assert_eq!(rig.search("dripping heater", 1).await, [next]);
 }
 
 #[tokio::test]
