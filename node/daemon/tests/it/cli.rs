@@ -194,7 +194,7 @@ async fn artifact_and_playbook(home: &Home, done: &Value) {
     assert_eq!(evidence["status"], "completed", "{evidence}");
     let text = home.pagi(&["artifact", "show", artifact]).await;
     assert!(
-        text.stdout.contains("completed with system_monitor"),
+        text.stdout.contains("completed with calculator"),
         "{text:?}"
     );
     let playbook = home.json(&["playbook", "show"]).await;

@@ -243,7 +243,10 @@ async fn what_is_no_plugin_is_refused_and_leaves_nothing() {
 
     std::fs::remove_file(folder.join("link")).unwrap();
     assert_eq!(install(&path).await.status, 201);
-    assert_eq!(names(&node.get("/plugins").await), ["text_stats", "p"]);
+    assert_eq!(
+        names(&node.get("/plugins").await),
+        [names(&found), vec!["p"]].concat()
+    );
 }
 
 fn parent(path: &str) -> String {

@@ -82,7 +82,7 @@ pub async fn tools(node: &Node, twin_id: &str) {
     let mut server = ToolServer::start().await;
     let tool = |name: &str, endpoint: &str| {
         json!({"twin_id": twin_id, "tool": {
-            "name": name, "description": "Reports the temperature and humidity of the greenhouse",
+            "name": name, "description": if name == "greenhouse" { "Reports the temperature and humidity of the greenhouse" } else { "Always fails" },
             "plugin_url": server.url, "endpoint": endpoint, "read_only": true,
             "parameters": {"type": "object", "properties": {"unit": {"enum": ["celsius", "kelvin"]}},
                            "additionalProperties": false}}})

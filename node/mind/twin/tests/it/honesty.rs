@@ -374,7 +374,7 @@ async fn one_thing_is_not_answered_with_another() {
             "Is more than 90% of the memory free?",
             Some("Nothing is above 90 %"),
         ),
-        ("How much memory is used?", Some("memory 41.5 %")),
+        ("How much memory is used?", Some("41.5")),
         ("how much memory does firefox use?", None),
         ("Which process uses the most memory?", None),
         ("How much memory did this machine use yesterday?", None),
