@@ -85,7 +85,7 @@ pub async fn give(node: &Node, goal: &str, needs: &[&str], deadline_s: u64) -> S
     task["id"].as_str().unwrap().to_owned()
 }
 
-pub async fn ended(node: &Node, id: &str) -> Value {
+async fn ended(node: &Node, id: &str) -> Value {
     until("the task to end", async || {
         let task = node.get(&format!("/swarm/tasks/{id}")).await;
         if ["done", "failed"].contains(&task["status"].as_str().unwrap()) {
@@ -98,7 +98,7 @@ pub async fn ended(node: &Node, id: &str) -> Value {
 }
 
 /// What `node` says of its own work on the task, once `wanted` holds.
-async fn worked(node: &Node, id: &str, wanted: impl Fn(&Value) -> bool) -> Value {
+pub async fn worked(node: &Node, id: &str, wanted: impl Fn(&Value) -> bool) -> Value {
     until("the work to stand so", async || {
         let tasks = node.get("/swarm/tasks").await;
         let all = tasks["worked"].as_array().unwrap();

@@ -7,7 +7,7 @@ use crate::{
     model_server::{ModelServer, Reply, text},
     node::{Home, Node, tool_calls},
     tool_server::ToolServer,
-    work::{ended, give},
+    work::{give, worked},
 };
 
 /// A request for two tools alike, which no classifier can tell apart.
@@ -270,14 +270,11 @@ async fn a_guest_reaches_neither_the_reminders_nor_the_owners_question() {
     let guest = elsewhere.launch().bootstrap(&node).start().await;
     for goal in [LIST, "Cancel all my reminders", "1"] {
         // The tool that it names makes the node take the task.
-        let task = ended(&guest, &give(&guest, goal, &["calculator"], 300).await).await;
-        assert!(
-            task["reason"]
-                .as_str()
-                .unwrap()
-                .contains("I cannot do this"),
-            "{task}"
-        );
+        let id = give(&guest, goal, &["calculator"], 300).await;
+        worked(&node, &id, |task| task["status"] == "settled").await;
+        // After a failed attempt the task waits for another node.
+        let task = guest.get(&format!("/swarm/tasks/{id}")).await;
+        assert_ne!(task["status"], "done", "{task}");
         assert!(!task.to_string().contains("Anna"), "{task}");
     }
     assert!(scheduled(&node).await.contains("Anna"));
