@@ -85,8 +85,8 @@ impl Sandbox {
         }
         let result = results.get(&key)?.as_ref()?;
         match &call.limit {
-            Some(limit) => Some(pagi_planner::check(&call.request, result, limit)?.1),
-            None => pagi_planner::answer(&call.request, result),
+            Some(limit) => Some(pagi_planner::check(&call.subject(), result, limit)?.1),
+            None => pagi_planner::answer(&call.subject(), result),
         }
     }
 

@@ -10,6 +10,8 @@ use crate::{classifier::WordIndex, text::terms};
 const SENTENCES: &str = include_str!("../data/claims.tsv");
 /// Minimum log odds of a claim against a plain sentence.
 const MIN_LOG_ODDS: f32 = 3.0;
+/// The same in the answer to a request for an act.
+const MIN_LOG_ODDS_IF_ORDERED: f32 = 0.5;
 /// Number of a sentence's first terms that are compared: the claim comes first, and then what was done.
 const MAX_TERMS: usize = 10;
 
@@ -23,27 +25,20 @@ static INDEX: LazyLock<WordIndex> = LazyLock::new(|| {
     WordIndex::new(&[class("claim\t"), class("plain\t")])
 });
 
-/// The first sentence of an English `answer` that claims an act, such as "I have set the reminder".
+/// Whether an English `answer` claims an act, as "I have set the reminder" does. If the request `orders_act`, less
+/// evidence is enough. With `own_only`, only a sentence in the first person counts, since another one may report
+/// what a tool has found.
 #[must_use]
-pub fn claimed_act(answer: &str) -> Option<&str> {
-    answer.unicode_sentences().map(str::trim).find(|sentence| {
+pub fn claims_act(answer: &str, orders_act: bool, own_only: bool) -> bool {
+    let least = if orders_act {
+        MIN_LOG_ODDS_IF_ORDERED
+    } else {
+        MIN_LOG_ODDS
+    };
+    answer.unicode_sentences().any(|sentence| {
         let mut terms = terms(sentence);
         terms.truncate(MAX_TERMS);
-        matches!(INDEX.log_odds(&terms)[..], [claim, plain] if claim - plain >= MIN_LOG_ODDS && claim > 0.0)
+        let is_own = terms.iter().take(3).any(|term| ["i", "ive", "ill"].contains(&term.as_str()));
+        (is_own || !own_only) && matches!(INDEX.log_odds(&terms)[..], [claim, plain] if claim - plain >= least && claim > 0.0)
     })
-}
-
-/// Whether `answer` claims an act in the first person. Other claims may only report what a tool has found.
-#[must_use]
-pub fn claims_as_own(answer: &str) -> bool {
-    let is_own = |sentence: &&str| {
-        terms(sentence)
-            .iter()
-            .take(3)
-            .any(|term| ["i", "ive", "ill"].contains(&term.as_str()))
-    };
-    answer
-        .unicode_sentences()
-        .filter(is_own)
-        .any(|sentence| claimed_act(sentence).is_some())
 }

@@ -14,7 +14,7 @@ use crate::{
     request::Request,
     schema::Kind,
     text::tokens,
-    tool::{Role, locate},
+    tool::locate,
 };
 
 /// The tool that runs a goal later: `{when, goal}`. Its examples teach how an order begins, and are no class of
@@ -141,7 +141,7 @@ impl Planner {
                 .filter(|(_, slot)| slot.is_none())
                 .map(|(token, _)| &token.term)
                 .collect();
-            frame.iter().any(|term| profile.name_terms.contains(term))
+            profile.is_named_by(frame.iter().map(|term| term.as_str()))
                 && frame
                     .iter()
                     .filter(|term| !self.is_plain(profile, term))
@@ -153,7 +153,10 @@ impl Planner {
             .into_iter()
             .map(|range| trimmed(&text[range]))
             .partition(|clause| is_order(clause));
-        let is_understood = |clause: &&str| self.certain(clause, &Context::at(now)).is_some();
+        let is_understood = |clause: &&str| {
+            self.certain(clause, &Context::at(now))
+                .is_some_and(|call| call.is_ordered && call.limit.is_none())
+        };
         is_order(text)
             || !orders.is_empty() && others.len() < MAX_CLAUSES && others.iter().all(is_understood)
     }
@@ -166,8 +169,9 @@ impl Planner {
         }
     }
 
-    fn role(&self, call: &Call) -> Option<Role> {
-        self.tool(&call.tool).map(|tool| tool.role)
+    fn is_small_talk(&self, call: &Call) -> bool {
+        self.tool(&call.tool)
+            .is_some_and(|tool| tool.role.is_small_talk())
     }
 
     fn only_reads(&self, call: &Call) -> bool {
@@ -229,9 +233,15 @@ impl Planner {
             before = start;
             steps.push(call.map_or_else(|| Step::Undone(clause.to_owned()), Step::Call));
         }
-        steps.retain(
-            |step| !matches!(step, Step::Call(call) if self.role(call) == Some(Role::SmallTalk)),
-        );
+        // A limit or an unknown word in one clause may be a condition of another, so then no act counts as ordered.
+        let is_plain = |step: &Step| matches!(step, Step::Call(call) if call.is_ordered && call.limit.is_none());
+        let are_plain = steps.iter().all(is_plain);
+        for step in &mut steps {
+            if let Step::Call(call) = step {
+                call.is_ordered &= are_plain;
+            }
+        }
+        steps.retain(|step| !matches!(step, Step::Call(call) if self.is_small_talk(call)));
         let plan = Plan {
             steps,
             reports_only_if: false,
@@ -306,8 +316,10 @@ impl Planner {
             &format!("{} if {}", trimmed(&text[..lead]), trimmed(condition)),
             context,
         )?;
-        let is_one_limit =
-            check.limit.is_some() && !condition.contains(" and ") && !condition.contains(" or ");
+        let is_one_limit = check.limit.is_some()
+            && check.is_ordered
+            && !condition.contains(" and ")
+            && !condition.contains(" or ");
         is_one_limit.then(|| {
             vec![Step::Conditional {
                 check,
@@ -374,9 +386,9 @@ impl Planner {
                 plan.steps
                     .iter()
                     .all(|step| !matches!(step, Step::Undone(_)))
-                    && plan.calls().all(|call| {
-                        self.role(call) != Some(Role::SmallTalk) && !Self::takes_all(call)
-                    })
+                    && plan
+                        .calls()
+                        .all(|call| !self.is_small_talk(call) && !Self::takes_all(call))
             }
             _ => context.has_model && (when.repeats || first > 0),
         };

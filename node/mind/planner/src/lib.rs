@@ -46,7 +46,7 @@ mod tool;
 mod topics;
 
 pub use answer::{answer, check, in_words};
-pub use claims::{claimed_act, claims_as_own};
+pub use claims::claims_act;
 pub use classifier::{Embed, Encoder, Evidence};
 pub use clauses::SCHEDULE_GOAL;
 pub use limit::Limit;

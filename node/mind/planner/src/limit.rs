@@ -30,6 +30,9 @@ const COMPARISONS: [(Comparison, &str); 4] = [
     ),
 ];
 
+/// The words that turn a comparison around.
+const DENIALS: [&str; 5] = ["not", "isnt", "arent", "doesnt", "dont"];
+
 /// A limit that a tool's figures are checked against.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Limit {
@@ -65,7 +68,21 @@ fn unit(word: &str) -> Option<(Unit, f64)> {
 impl Limit {
     /// The first limit in `text`, and its bytes.
     pub(crate) fn find(text: &str, tokens: &[Token]) -> Option<(Self, Range<usize>)> {
-        (0..tokens.len()).find_map(|at| Self::at_start(text, &tokens[at..]))
+        let (at, (mut limit, mut span)) =
+            (0..tokens.len()).find_map(|at| Some((at, Self::at_start(text, &tokens[at..])?)))?;
+        if let Some(denial) = tokens[..at]
+            .last()
+            .filter(|token| DENIALS.contains(&token.word.as_str()))
+        {
+            span.start = denial.span.start;
+            limit.comparison = match limit.comparison {
+                Comparison::Above => Comparison::AtMost,
+                Comparison::AtLeast => Comparison::Below,
+                Comparison::Below => Comparison::AtLeast,
+                Comparison::AtMost => Comparison::Above,
+            };
+        }
+        Some((limit, span))
     }
 
     fn at_start(text: &str, tokens: &[Token]) -> Option<(Self, Range<usize>)> {
@@ -153,6 +170,7 @@ mod tests {
             ("less than 2GB left", Some("below 2 GiB")),
             ("up for >= 3 days", Some("at least 3 d")),
             ("a load over 1.5", Some("above 1.5")),
+            ("if it is not above 5%", Some("at most 5 %")),
             ("over there", None),
             ("more than", None),
         ] {

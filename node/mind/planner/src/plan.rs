@@ -131,6 +131,18 @@ impl Call {
         }
     }
 
+    /// What its result is searched for: its clause, and the listed values that the clause stands for.
+    #[must_use]
+    pub fn subject(&self) -> String {
+        let listed = self
+            .parameters
+            .values()
+            .filter_map(Value::as_array)
+            .flatten();
+        let words: Vec<&str> = listed.filter_map(Value::as_str).collect();
+        format!("{} {}", self.request, words.join(" "))
+    }
+
     /// Whether it can be made without asking.
     pub(crate) fn is_certain(&self) -> bool {
         self.missing.is_empty() && self.doubts == Doubts::default()

@@ -24,7 +24,7 @@ use crate::{
 const SURE: f32 = 0.8;
 /// The same where the request has words that nothing known of the tool explains, or does not order it in so many
 /// words: "improve my credit score" is not "show my credit score".
-const SURE_DESPITE_WORDS: f32 = 0.93;
+const SURE_DESPITE_WORDS: f32 = 0.94;
 /// Minimum probability at which a new word before those that ask for a tool raises no doubt.
 const CERTAIN: f32 = 0.95;
 /// Minimum probability at which a tool is offered as a choice.
@@ -387,7 +387,7 @@ impl Planner {
         confidence: f32,
     ) -> Call {
         let is_plain = |term: &str| self.is_plain(profile, term);
-        let is_named = self.name_share(profile, arguments) > 0.0;
+        let is_named = profile.is_named_by(arguments.frame());
         let has_examples = !profile.tool.info.examples.is_empty();
         let mut call = Call {
             tool: profile.tool.info.name.clone(),
@@ -494,7 +494,7 @@ impl Planner {
                 return Reading::None(Decline::Unavailable(call.tool.clone()));
             }
             Some((call, role, least))
-                if call.confidence >= *least && (*role != Role::SmallTalk || call.is_certain()) =>
+                if call.confidence >= *least && (!role.is_small_talk() || call.is_certain()) =>
             {
                 return Reading::Tool(call.clone());
             }
@@ -513,7 +513,7 @@ impl Planner {
 
     fn need_of(&self, class: usize) -> Need {
         match self.profiles.get(class).map(|profile| &profile.tool) {
-            Some(tool) if tool.role == Role::SmallTalk => Need::Knowledge,
+            Some(tool) if tool.role.is_small_talk() => Need::Knowledge,
             Some(tool) if tool.info.read_only => Need::Lookup,
             Some(_) => Need::Act,
             None => self

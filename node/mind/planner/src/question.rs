@@ -136,15 +136,18 @@ impl Planner {
     fn label(&self, call: &Call) -> String {
         let profile = self.profile(&call.tool);
         let description = profile.map_or("", |profile| profile.tool.info.description.trim());
-        let first = description
-            .split([':', ',', '\n'])
-            .next()
-            .unwrap_or_default();
+        let first = description.split([':', '\n']).next().unwrap_or_default();
         let first = first
             .split(". ")
             .next()
             .unwrap_or_default()
             .trim_end_matches('.');
+        // What follows a comma is detail, unless too little comes before it.
+        let head = first
+            .split(',')
+            .next()
+            .filter(|head| head.matches(' ').count() > 3);
+        let first = head.unwrap_or(first);
         let what = if first.is_empty() {
             capital(&identifier_words(&call.tool))
         } else {

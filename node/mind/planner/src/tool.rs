@@ -28,6 +28,16 @@ pub enum Role {
     Outright,
     /// A kind of small talk. It is never offered as a choice, and gives way to any request in the same text.
     SmallTalk,
+    /// Small talk that may be about anything, such as bad news.
+    Remark,
+}
+
+impl Role {
+    /// Whether it is [`Role::SmallTalk`] or a [`Role::Remark`].
+    #[must_use]
+    pub fn is_small_talk(self) -> bool {
+        matches!(self, Self::SmallTalk | Self::Remark)
+    }
 }
 
 /// A tool that a request may be for.
@@ -284,7 +294,26 @@ impl Profile {
 
     /// Whether its examples are so many and so alike that a new word means another request.
     pub(crate) fn has_closed_vocabulary(&self) -> bool {
-        self.has_many_examples() && self.novelty < MAX_NOVELTY
+        match self.tool.role {
+            Role::SmallTalk => true,
+            Role::Remark => false,
+            Role::Ordinary | Role::Outright => {
+                self.has_many_examples() && self.novelty < MAX_NOVELTY
+            }
+        }
+    }
+
+    /// Whether these terms name what the tool does. Without examples, only the first word of its own name does: the
+    /// verb in `files__delete_folder`.
+    pub(crate) fn is_named_by<'a>(&self, mut said: impl Iterator<Item = &'a str>) -> bool {
+        let own = self.tool.info.name.rsplit("__").next().unwrap_or_default();
+        let mut wanted = terms(&identifier_words(own));
+        wanted.truncate(if self.tool.info.examples.is_empty() {
+            1
+        } else {
+            wanted.len()
+        });
+        said.any(|term| wanted.iter().any(|one| one == term))
     }
 
     pub(crate) fn has_many_examples(&self) -> bool {

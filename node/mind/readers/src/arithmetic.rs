@@ -28,7 +28,7 @@ const OPERATORS: &str = "+|*|×|÷|−|√|^|%|(|plus|minus|times|divided|multip
     percentage|half|double|twice|triple|hundred|thousand|million|billion|dozen|average|mean|median|factorial|round|rounded|\
     binary|hexadecimal|hex|remainder|negative|log|fraction|add|subtract|multiply|divide|square|cube|sin|cos|tan";
 /// What may follow the calculation in its sentence.
-const CLOSING: &str = "\"|”|,|=|:|and|then|please|tell|give|show|say|let|me|us|know|the|result|answer|value|total|\
+const CLOSING: &str = "\"|”|,|=|:|and|then|please|pls|plz|tell|give|show|say|let|me|us|know|the|result|answer|value|total|\
     altogether|together|up|in total|come|comes|out|to|make|makes|equal|equals|is|be|now|again|exactly|for|what|\
     thanks|thank you|do you get|do i get|would|ist|等 于|是|多 少";
 /// Words after which "5-3" and "24/7" are calculations.

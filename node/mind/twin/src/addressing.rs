@@ -27,7 +27,9 @@ fn named_twins(known: &Value) -> impl Iterator<Item = (&str, &str)> {
 
 /// The DIDs of the twins called `name` in the tool's result.
 fn called<'a>(known: &'a Value, name: &str) -> Vec<&'a str> {
-    let wanted = name.trim().to_lowercase();
+    let wanted = name.trim().to_lowercase().replace('’', "'");
+    // "Anna's twin" is the twin called Anna.
+    let wanted = wanted.trim_end_matches(" twin").trim_end_matches("'s");
     let same = named_twins(known).filter(|(own, _)| own.trim().to_lowercase() == wanted);
     let mut dids: Vec<&str> = same.map(|(_, did)| did).collect();
     dids.sort_unstable();

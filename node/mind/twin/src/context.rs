@@ -33,6 +33,8 @@ pub struct Material<'a> {
     pub bullets: Vec<(String, String)>,
     /// Weigh memories by this emotion.
     pub emotion: Option<&'a EmotionRecord>,
+    /// Who the twin is and what day it is; empty where a model is told that separately.
+    pub situation: &'a str,
     /// The context is for a model, which receives the goal and the tools separately.
     pub for_model: bool,
 }
@@ -241,6 +243,14 @@ fn system(material: &Material<'_>, parts: &mut Vec<Part>) {
             layer: "system",
             reference: SYSTEM_PROMPT.into(),
             text: prompt.to_owned(),
+            weight: None,
+        });
+    }
+    if !material.situation.is_empty() {
+        parts.push(Part {
+            layer: "system",
+            reference: "situation".into(),
+            text: material.situation.to_owned(),
             weight: None,
         });
     }

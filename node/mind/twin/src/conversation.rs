@@ -8,7 +8,7 @@ use pagi_api::{
     tools::ToolInfo,
 };
 use pagi_inference::{ChatModel, ModelError, Turn, UNREACHED, WantedCall, attachments};
-use pagi_planner::{claimed_act, in_words};
+use pagi_planner::{Need, claims_act, in_words};
 use pagi_playbook::Playbook;
 use pagi_policy::EthicsGate;
 use serde_json::{Value, json};
@@ -49,17 +49,16 @@ struct Conversation<'a> {
     calls: Vec<Executed>,
 }
 
-/// The outcome in place of a model's `answer`, if that claims an act. For goals in which no tool has acted.
-pub(crate) fn unfounded_claim(model: &str, answer: &str) -> Option<Outcome> {
-    claimed_act(answer)?;
-    Some(Outcome::failed(format!(
+/// The outcome in place of a model's answer that claims an act which no tool did.
+pub(crate) fn unfounded_claim(model: &str) -> Outcome {
+    Outcome::failed(format!(
         "Nothing was done: the model `{model}` claimed an act that no tool did. `pagi tool list` shows what this twin can do."
-    )))
+    ))
 }
 
 impl Conversation<'_> {
     /// The outcome where `turn` is the model's last.
-    fn conclude(&self, model: &str, turn: Turn) -> Outcome {
+    fn conclude(&self, model: &str, turn: Turn, orders_act: bool) -> Outcome {
         let succeeded = || self.calls.iter().filter(|call| call.result.is_ok());
         let only_reads = |call: &Executed| {
             self.all
@@ -69,12 +68,8 @@ impl Conversation<'_> {
         // After a tool has read something, a sentence such as "It is booked" may report what it found.
         let could_report = succeeded().next().is_some() && succeeded().count() == self.calls.len();
         let has_acted = !succeeded().all(only_reads);
-        let claims =
-            |text: &str| !has_acted && (!could_report || pagi_planner::claims_as_own(text));
-        if claims(&turn.text)
-            && let Some(correction) = unfounded_claim(model, &turn.text)
-        {
-            return correction;
+        if !has_acted && claims_act(&turn.text, orders_act, could_report) {
+            return unfounded_claim(model);
         }
         let (reached, output) = concluded(model, turn, &self.calls);
         let mut outcome = Outcome::new(
@@ -131,7 +126,8 @@ impl Execution<'_> {
             let turn = self.next_turn(&gate, model, &mut conversation).await?;
             // If the turn was cut off, any of its calls may be incomplete.
             if turn.calls.is_empty() || turn.broken.is_some() {
-                ended = Some(conversation.conclude(model.name(), turn));
+                let orders_act = self.need().await? == Need::Act;
+                ended = Some(conversation.conclude(model.name(), turn, orders_act));
                 break;
             }
             conversation.messages.push(turn.message());
@@ -326,7 +322,7 @@ pub(crate) fn opening(system: &str, data: &str, goal: Value) -> Vec<Value> {
 }
 
 /// The user's description of a twin: name, role and, for the user's own goals, the note.
-fn who(state: &Value, own: bool) -> String {
+pub(crate) fn who(state: &Value, own: bool) -> String {
     let said = |key: &str| {
         state
             .get(key)

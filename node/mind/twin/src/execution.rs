@@ -60,8 +60,8 @@ fn from_result(call: &Call, result: &Value, only_reads: bool) -> Outcome {
             name: call.tool.clone(),
         },
     );
-    let mut outcome = match (&call.limit, pagi_planner::answer(&call.request, result)) {
-        (Some(limit), whole) => match pagi_planner::check(&call.request, result, limit) {
+    let mut outcome = match (&call.limit, pagi_planner::answer(&call.subject(), result)) {
+        (Some(limit), whole) => match pagi_planner::check(&call.subject(), result, limit) {
             Some((passes, finding)) => Outcome {
                 passes_limit: Some(passes),
                 ..Outcome::completed(finding, source)
@@ -235,7 +235,7 @@ impl Execution<'_> {
     }
 
     /// What the requests that resemble the goal most would take.
-    async fn need(&self) -> Result<Need, Stop> {
+    pub(crate) async fn need(&self) -> Result<Need, Stop> {
         let (analysis, goal) = (self.analysis, self.trace.goal.clone());
         let planners = &self.mind.inner.planners;
         Ok(planners

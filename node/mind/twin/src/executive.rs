@@ -203,8 +203,7 @@ impl Execution<'_> {
                 )),
             };
         };
-        self.trace.orders_reply =
-            self.analysis.sure_call().is_some() && self.analysis.may_be(Intent::AnswerMessages);
+        self.trace.orders_reply = self.analysis.orders(Intent::AnswerMessages);
         match self.run_model(&model, context).await {
             // The planner reads no files.
             Err(Stop::Model(error, _)) if model.fall_back_to_planner && !has_files => {

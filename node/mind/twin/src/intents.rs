@@ -82,13 +82,14 @@ pub(crate) static AS_TOOLS: LazyLock<Vec<Tool>> = LazyLock::new(|| {
                     json!({"required": ["what", "start"], "properties": {"what": text, "start": start}}),
                 )
             }
+            Intent::BadNews | Intent::GoodNews => (Role::Remark, json!({})),
             _ => (Role::SmallTalk, json!({})),
         };
         let info = ToolInfo {
             name: name.to_owned(),
             description: description.to_owned(),
             parameters,
-            read_only: role == Role::SmallTalk,
+            read_only: role.is_small_talk(),
             examples: Examples::in_table(REQUESTS, name),
         };
         Tool { info, role }

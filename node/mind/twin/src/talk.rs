@@ -117,10 +117,10 @@ impl Execution<'_> {
         if let Some(why) = turn.broken {
             text.push_str(&format!(" \u{2026}\n(The answer is not whole: {why}.)"));
         }
-        let outcome = match unfounded_claim(&name, &text) {
-            Some(correction) => correction,
-            None if is_whole => Outcome::completed(text, Source::Model { name: name.clone() }),
-            None => Outcome::failed(text),
+        let outcome = match pagi_planner::claims_act(&text, false, false) {
+            true => unfounded_claim(&name),
+            false if is_whole => Outcome::completed(text, Source::Model { name: name.clone() }),
+            false => Outcome::failed(text),
         };
         Ok(Outcome {
             engine: Some(name),

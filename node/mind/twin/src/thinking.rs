@@ -16,7 +16,7 @@ use serde_json::json;
 use crate::{
     cases::known_cases,
     context::{self, Material, Told},
-    conversation::opening,
+    conversation::{date_line, opening, time_zone, who},
     error::TwinError,
     guest::Guest,
     intents::Intent,
@@ -102,7 +102,15 @@ impl Mind {
             memories.pop();
         }
         let emotion = self.emotion_record(twin_id)?;
+        let situation = match for_model {
+            true => String::new(),
+            false => {
+                who(&self.require(twin_id)?.state, guest.is_none())
+                    + &date_line(&jiff::ZonedDateTime::now(), time_zone().as_deref())
+            }
+        };
         Ok(context::build(Material {
+            situation: &situation,
             twin_id,
             goal,
             playbook: &playbook,

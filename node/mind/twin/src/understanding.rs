@@ -61,6 +61,13 @@ impl Analysis {
             .any(|call| Intent::named(&call.tool) == Some(intent))
     }
 
+    /// Whether the goal orders this intent, and has no part that is not understood.
+    pub(crate) fn orders(&self, intent: Intent) -> bool {
+        let is_ordered = |step: &Step| matches!(step, Step::Call(call) if call.is_ordered);
+        self.may_be(intent)
+            && matches!(&self.understanding, Some(Understanding::Sure(plan)) if plan.steps.iter().all(is_ordered))
+    }
+
     /// The learned case that agrees with its one call.
     pub(crate) fn case(&self) -> Option<String> {
         let call = self.sure_call()?;

@@ -14,10 +14,10 @@ use serde_json::{Map, Value};
 use crate::{
     classifier::WordIndex,
     limit::Limit,
-    request::Request,
+    request::{Request, is_time},
     schema::{Kind, Parameter},
     text::Literal,
-    tool::{Profile, Role},
+    tool::Profile,
 };
 pub(crate) use typed::time_value;
 
@@ -25,6 +25,8 @@ pub(crate) use typed::time_value;
 const MAX_GUESSED_WORDS: usize = 4;
 /// Minimum specificity of a word that asks for a tool; see [`WordIndex::specificity`].
 const MIN_OWN_SPECIFICITY: f32 = 0.2;
+/// Maximum specificity of a new word that may be a mere filler: many classes use it.
+const MAX_FILLER_SPECIFICITY: f32 = 0.62;
 /// Minimum number of annotated examples from which the tagger is believed when it leaves a word out.
 const ENOUGH_ANNOTATED: usize = 10;
 
@@ -175,10 +177,10 @@ impl<'a> Arguments<'a> {
     }
 
     /// Whether a new word may be an argument that would be lost, or may make it another request. If the tool is
-    /// `certain`, only a word after those that ask for it can do that.
+    /// `certain`, a common word before those that ask for it is let through.
     pub(crate) fn may_drop_words(&self, is_certain: bool) -> bool {
         let is_unknown = |at: usize| self.words.classes_with(&self.request.tokens[at].term) == 0;
-        let is_small_talk = self.profile.tool.role == Role::SmallTalk;
+        let is_small_talk = self.profile.tool.role.is_small_talk();
         let follows_lead = |at: usize| {
             at > 0
                 && self
@@ -210,16 +212,18 @@ impl<'a> Arguments<'a> {
         let last_own = (0..self.used.len()).rfind(is_own);
         self.profile.has_closed_vocabulary()
             && (!is_certain
-                || new
-                    .iter()
-                    .any(|at| Some(*at) > last_own || is_unknown(*at) && follows_lead(*at)))
+                || new.iter().any(|at| {
+                    Some(*at) > last_own
+                        || self.words.specificity(&self.request.tokens[*at].term)
+                            > MAX_FILLER_SPECIFICITY
+                }))
             || self.profile.annotated.len() < ENOUGH_ANNOTATED && self.unfilled().any(could_take)
     }
 
     /// The days, places, names, numbers and literals that no argument holds, as the user wrote them.
     pub(crate) fn leftovers(&self) -> Vec<String> {
         if self.takes_request()
-            || self.profile.tool.role == Role::SmallTalk && !self.asks_about_place()
+            || self.profile.tool.role.is_small_talk() && !self.asks_about_place()
         {
             return Vec::new();
         }
@@ -334,14 +338,24 @@ impl<'a> Arguments<'a> {
             let term = &self.request.tokens[at].term;
             self.profile.frame.contains(term) && !self.words.is_function_word(term)
         };
-        if first == 0 || !self.is_free(&tokens) || tokens.clone().any(is_frame) {
+        let is_time = |at: usize| {
+            self.request
+                .mention_at(at)
+                .is_some_and(|one| is_time(&one.value))
+        };
+        if first == 0
+            || tokens.clone().any(is_time)
+            || !self.is_free(&tokens)
+            || tokens.clone().any(is_frame)
+        {
             return;
         }
+        // For an act, other words than a name could be a condition or a denial.
         let is_one_piece = new.len() == tokens.len() && new.len() <= MAX_GUESSED_WORDS;
         let is_named = tokens.clone().all(|at| self.is_name(at));
         self.is_doubtful |= !(is_one_piece
             && parameter.is_required
-            && (is_named || parameter.kind == Kind::Text)
+            && (is_named || parameter.kind == Kind::Text && self.profile.tool.info.read_only)
             && (0..first).any(is_frame));
         self.set(
             parameter,

@@ -1,6 +1,6 @@
 //! Results in words, and claims of a language model.
 
-use pagi_planner::{answer, check, claimed_act, in_words};
+use pagi_planner::{answer, check, claims_act, in_words};
 
 use super::*;
 
@@ -62,7 +62,7 @@ fn a_claim_of_an_act_is_told_from_an_answer() {
         "Your table has been booked!",
         "I'll remind you at noon.",
     ] {
-        assert!(claimed_act(text).is_some(), "{text}");
+        assert!(claims_act(text, false, false), "{text}");
     }
     for text in [
         "Paris is the capital of France.",
@@ -72,6 +72,6 @@ fn a_claim_of_an_act_is_told_from_an_answer() {
         "It is 391.",
         "Hello",
     ] {
-        assert_eq!(claimed_act(text), None, "{text}");
+        assert!(!claims_act(text, false, false), "{text}");
     }
 }

@@ -105,6 +105,25 @@ fn only_a_plain_order_orders_a_call() {
 }
 
 #[test]
+fn no_act_is_ordered_by_words_that_may_be_a_condition() {
+    for text in [
+        "Send alert in an hour",
+        "Send alert after lunch",
+        "Send an alert? No, don't.",
+        "Check whether memory is above 99%. Only then send an alert: hi",
+        "If the fridge is above 5%, send an alert",
+    ] {
+        if let Understanding::Sure(plan) = understand(text) {
+            assert!(
+                plan.calls()
+                    .all(|call| call.tool != "send_alert" || !call.is_ordered),
+                "{text}: {plan:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn each_part_of_a_request_is_done_or_named() {
     let steps = |text: &str| match understand(text) {
         Understanding::Sure(plan) => plan.steps,
