@@ -15,6 +15,9 @@ const MIN_LOG_ODDS_IF_ORDERED: f32 = 0.5;
 /// Number of a sentence's first terms that are compared: the claim comes first, and then what was done.
 const MAX_TERMS: usize = 10;
 
+/// Number of terms up to the verb in "I have booked".
+const OPENING: usize = 3;
+
 static INDEX: LazyLock<WordIndex> = LazyLock::new(|| {
     let class = |label: &str| {
         let lines = SENTENCES
@@ -39,6 +42,8 @@ pub fn claims_act(answer: &str, orders_act: bool, own_only: bool) -> bool {
         let mut terms = terms(sentence);
         terms.truncate(MAX_TERMS);
         let is_own = terms.iter().take(3).any(|term| ["i", "ive", "ill"].contains(&term.as_str()));
-        (is_own || !own_only) && matches!(INDEX.log_odds(&terms)[..], [claim, plain] if claim - plain >= least && claim > 0.0)
+        // What was done can be anything, so the first words are weighed by themselves too.
+        let is_claim = |terms: &[String]| matches!(INDEX.log_odds(terms)[..], [claim, plain] if claim - plain >= least && claim > 0.0);
+        (is_own || !own_only) && (is_claim(&terms) || is_own && is_claim(&terms[..terms.len().min(OPENING)]))
     })
 }

@@ -169,7 +169,7 @@ impl Planner {
         }
     }
 
-    fn is_small_talk(&self, call: &Call) -> bool {
+    pub(crate) fn is_small_talk(&self, call: &Call) -> bool {
         self.tool(&call.tool)
             .is_some_and(|tool| tool.role.is_small_talk())
     }

@@ -30,9 +30,6 @@ const COMPARISONS: [(Comparison, &str); 4] = [
     ),
 ];
 
-/// The words that turn a comparison around.
-const DENIALS: [&str; 5] = ["not", "isnt", "arent", "doesnt", "dont"];
-
 /// A limit that a tool's figures are checked against.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Limit {
@@ -70,10 +67,7 @@ impl Limit {
     pub(crate) fn find(text: &str, tokens: &[Token]) -> Option<(Self, Range<usize>)> {
         let (at, (mut limit, mut span)) =
             (0..tokens.len()).find_map(|at| Some((at, Self::at_start(text, &tokens[at..])?)))?;
-        if let Some(denial) = tokens[..at]
-            .last()
-            .filter(|token| DENIALS.contains(&token.word.as_str()))
-        {
+        if let Some(denial) = tokens[..at].last().filter(|token| token.is_denial()) {
             span.start = denial.span.start;
             limit.comparison = match limit.comparison {
                 Comparison::Above => Comparison::AtMost,

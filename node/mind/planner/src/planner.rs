@@ -29,6 +29,8 @@ const SURE_DESPITE_WORDS: f32 = 0.94;
 const CERTAIN: f32 = 0.95;
 /// Minimum probability at which a tool is offered as a choice.
 const POSSIBLE: f32 = 0.15;
+/// Minimum cosine to the examples of an act for a request to count as one.
+const MIN_RESEMBLANCE: f32 = 0.25;
 /// Maximum number of choices in a question.
 pub(crate) const MAX_CHOICES: usize = 3;
 /// What a lesson of the swarm adds to a tool's log odds. It can end a doubt, but not make a tool out of nothing.
@@ -435,13 +437,14 @@ impl Planner {
                 .as_ref()?
                 .as_object()
         });
-        let is_lost = |name: &String| {
-            let mut parameters = self.profiles[tool].parameters.iter();
-            let is_read =
-                parameters.any(|one| one.name == *name && matches!(one.kind, Kind::Time(_)));
-            !call.parameters.contains_key(name) && !is_read
+        // A tool needs no argument for the present day.
+        let is_lost = |(name, value): (&String, &serde_json::Value)| {
+            !call.parameters.contains_key(name)
+                && !value
+                    .as_str()
+                    .is_some_and(|text| text.eq_ignore_ascii_case("today"))
         };
-        given.is_some_and(|given| given.keys().any(is_lost))
+        given.is_some_and(|given| given.iter().any(is_lost))
     }
 
     /// What one clause is for.
@@ -472,7 +475,7 @@ impl Planner {
                 SURE_DESPITE_WORDS
             };
             let is_outright = call.is_ordered && call.confidence >= SURE;
-            if role != Role::Outright || is_outright {
+            if (role != Role::Outright || is_outright) && !arguments.is_denied() {
                 calls.push((call, role, least));
             }
         }
@@ -507,12 +510,13 @@ impl Planner {
         match choices.is_empty() {
             false => Reading::Choices(choices),
             true if is_foreign && !by_meaning => Reading::None(Decline::Language),
-            true => Reading::None(Decline::Needs(self.need_of(comparison.nearest_class()))),
+            true => Reading::None(Decline::Needs(self.need_of(&comparison))),
         }
     }
 
-    fn need_of(&self, class: usize) -> Need {
-        match self.profiles.get(class).map(|profile| &profile.tool) {
+    fn need_of(&self, comparison: &Comparison<'_>) -> Need {
+        let (class, resemblance) = comparison.nearest_class();
+        let need = match self.profiles.get(class).map(|profile| &profile.tool) {
             Some(tool) if tool.role.is_small_talk() => Need::Knowledge,
             Some(tool) if tool.info.read_only => Need::Lookup,
             Some(_) => Need::Act,
@@ -521,6 +525,11 @@ impl Planner {
                 .get(class - self.profiles.len())
                 .copied()
                 .unwrap_or(Need::Act),
+        };
+        if need == Need::Act && resemblance < MIN_RESEMBLANCE {
+            Need::Lookup
+        } else {
+            need
         }
     }
 
@@ -529,10 +538,10 @@ impl Planner {
     pub fn need(&self, text: &str, context: &Context<'_>) -> Need {
         let (language, is_foreign) = self.language(text);
         let request = Request::without_mentions(text, language, context.now);
-        self.need_of(
-            self.compare(&request, is_foreign, context)
-                .0
-                .nearest_class(),
-        )
+        let (comparison, _) = self.compare(&request, is_foreign, context);
+        match comparison.evidence() {
+            Evidence::Words | Evidence::WordsAndMeaning if is_foreign => Need::Lookup,
+            _ => self.need_of(&comparison),
+        }
     }
 }

@@ -17,6 +17,8 @@ use crate::{
 
 /// Lines of `yes` or `no`, a tab, and a way to say it.
 const YES_OR_NO: &str = include_str!("../data/yes_or_no.tsv");
+/// Words that add nothing to a reply.
+const COURTESIES: [&str; 2] = ["please", "thanks"];
 /// The words that may stand around the number of a choice.
 const AROUND_NUMBER: [&str; 7] = ["the", "number", "no", "option", "choice", "please", "yes"];
 /// Maximum length of a reply that is taken as a text without a second question, in tokens.
@@ -124,7 +126,7 @@ fn yes_or_no(text: &str) -> Option<bool> {
             .collect::<Vec<_>>()
     };
     let mut said = words(text);
-    said.retain(|word| !["please", "thanks"].contains(&word.as_str()));
+    said.retain(|word| !COURTESIES.contains(&word.as_str()));
     let mut lines = YES_OR_NO.lines().filter_map(|line| line.split_once('\t'));
     lines
         .find(|(_, way)| words(way) == said)
@@ -246,12 +248,15 @@ impl Planner {
                         .map_or_else(|| value.to_string(), str::to_owned)
                 });
                 format!(
-                    "Which {name}: {}?",
+                    "What shall “{name}” be: {}?",
                     clipped(&values.collect::<Vec<_>>().join(", "))
                 )
             }
-            _ if parameter.description.is_empty() => format!("What is the {name}?"),
-            _ => format!("What is the {name} ({})?", clipped(&parameter.description)),
+            _ if parameter.description.is_empty() => format!("What shall “{name}” be?"),
+            _ => format!(
+                "What shall “{name}” be ({})?",
+                clipped(&parameter.description)
+            ),
         };
         let label = self.label(&call);
         let wanted = match &call.doubts.problem {
@@ -318,9 +323,15 @@ impl Planner {
                     .or_else(with_time)
             }
         };
-        answer.map_or(Reply::Unrelated, |call| {
-            Reply::Answer(self.settle(Reading::Tool(call)))
-        })
+        // A word or two that ask for nothing are a failed attempt at the value, so the question stands.
+        let is_request = || matches!(self.read(text, context), Reading::Tool(call) if !self.is_small_talk(&call));
+        match answer {
+            Some(call) => Reply::Answer(self.settle(Reading::Tool(call))),
+            None if question.asks_value && request.tokens.len() <= 2 && !is_request() => {
+                Reply::Answer(Understanding::Unsure(question.clone()))
+            }
+            None => Reply::Unrelated,
+        }
     }
 
     /// The choice that a reply names by its number, its label, or words that only its label has.
@@ -485,14 +496,24 @@ impl Planner {
             .values_of(slot)
             .filter(|(example, at)| example.tokens[*at].term == first.term)
             .count();
-        let start = all.get(usize::from(leads > starts))?.span.start;
+        let start = all
+            .get(usize::from(leads > starts || first.word == parameter.name))?
+            .span
+            .start;
+        let courtesy = all
+            .last()
+            .filter(|last| COURTESIES.contains(&last.word.as_str()) && last.span.start > start);
+        let end = courtesy.map_or(reply.text.len(), |last| last.span.start);
         let is_familiar = leads + starts > 0 && all.len() <= MAX_SHORT_REPLY;
         let is_name = all.len() <= 3
             && all
                 .iter()
                 .all(|token| !self.classifier.words.is_function_word(&token.term));
         Some((
-            reply.text[start..].trim().trim_end_matches('.').to_owned(),
+            reply.text[start..end]
+                .trim()
+                .trim_end_matches(['.', ','])
+                .to_owned(),
             !is_familiar && !is_name,
         ))
     }

@@ -9,6 +9,9 @@ static STEMMER: LazyLock<Stemmer> = LazyLock::new(|| Stemmer::create(Algorithm::
 
 /// The term of every number.
 pub(crate) const NUMBER: &str = "<number>";
+/// The words of English grammar that deny or except, without apostrophes.
+const DENIALS: &str =
+    "not never dont doesnt didnt isnt arent wont shouldnt mustnt except excluding unless without";
 /// Minimum length of a signature, hash or key, in bytes.
 const MIN_CODE_BYTES: usize = 40;
 /// Maximum number of quotations and documents looked for, since each search may read the rest of the text.
@@ -92,6 +95,11 @@ impl Token {
     /// Whether a sentence ends before it.
     pub(crate) fn follows_sentence(&self) -> bool {
         self.after.is_some_and(|mark| ".?!;\n。？！".contains(mark))
+    }
+
+    /// Whether it is a negation or begins an exception.
+    pub(crate) fn is_denial(&self) -> bool {
+        DENIALS.split(' ').any(|word| word == self.word)
     }
 
     /// Its text, without the marks of a quotation.

@@ -288,6 +288,28 @@ impl Profile {
         }
     }
 
+    /// Whether its description or an example has these two terms in a row.
+    pub(crate) fn has_pair(&self, first: &str, second: &str) -> bool {
+        let info = &self.tool.info;
+        let plain = info
+            .examples
+            .iter()
+            .filter(|example| example.parameters.is_none());
+        let mut texts = plain
+            .map(|example| &example.request)
+            .chain([&info.description]);
+        let in_frame = |example: &Annotated| {
+            let is_pair = |at: usize| {
+                example.slots[at - 1].is_none()
+                    && example.tokens[at - 1].term == first
+                    && example.tokens[at].term == second
+            };
+            (1..example.tokens.len()).any(is_pair)
+        };
+        self.annotated.iter().any(in_frame)
+            || texts.any(|text| terms(text).windows(2).any(|pair| pair == [first, second]))
+    }
+
     pub(crate) fn is_frequent(&self, term: &str) -> bool {
         self.frequent.contains(term)
     }

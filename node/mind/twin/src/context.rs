@@ -522,6 +522,7 @@ mod tests {
         });
         let playbook = playbook.unwrap();
         let material = Material {
+            situation: "",
             twin_id: "t",
             goal,
             playbook: &playbook,

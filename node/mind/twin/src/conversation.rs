@@ -71,7 +71,12 @@ impl Conversation<'_> {
         if !has_acted && claims_act(&turn.text, orders_act, could_report) {
             return unfounded_claim(model);
         }
-        let (reached, output) = concluded(model, turn, &self.calls);
+        let (mut reached, mut output) = concluded(model, turn, &self.calls);
+        // Whatever the model's words, an order is not carried out by them.
+        if reached && orders_act && self.calls.is_empty() {
+            reached = false;
+            output.push_str("\n(Nothing was done: no tool was called.)");
+        }
         let mut outcome = Outcome::new(
             if reached {
                 GoalStatus::Completed
@@ -126,7 +131,9 @@ impl Execution<'_> {
             let turn = self.next_turn(&gate, model, &mut conversation).await?;
             // If the turn was cut off, any of its calls may be incomplete.
             if turn.calls.is_empty() || turn.broken.is_some() {
-                let orders_act = self.need().await? == Need::Act;
+                let may_order =
+                    self.trace.attachments.is_empty() && !self.trace.goal.trim_end().ends_with('?');
+                let orders_act = may_order && self.need().await? == Need::Act;
                 ended = Some(conversation.conclude(model.name(), turn, orders_act));
                 break;
             }

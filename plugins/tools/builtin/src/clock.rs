@@ -71,7 +71,7 @@ fn answer(asked: &Parameters, now: &ZonedDateTime) -> Result<Value, ToolError> {
     let (mut text, days_away) = other_day(date, now.date());
     // The days are counted from here, and the place may be a day ahead or behind.
     if let (Some(_), Some(there)) = (place, current["text"].as_str()) {
-        text = format!("{text} {there}");
+        text = format!("{there} Counted from here: {text}");
     }
     let weekday = date.strftime("%A").to_string();
     Ok(json!({"text": text, "date": date.to_string(), "weekday": weekday, "days_away": days_away}))

@@ -17,7 +17,7 @@ use crate::{
     request::{Request, is_time},
     schema::{Kind, Parameter},
     text::Literal,
-    tool::Profile,
+    tool::{Profile, Role},
 };
 pub(crate) use typed::time_value;
 
@@ -159,6 +159,22 @@ impl<'a> Arguments<'a> {
         pairs
             .filter(|(_, used)| !**used)
             .map(|(token, _)| token.term.as_str())
+    }
+
+    /// Whether a word outside the arguments denies or excepts something, in a way that no example of the tool does
+    /// ("don't forget to …").
+    pub(crate) fn is_denied(&self) -> bool {
+        let tokens = &self.request.tokens;
+        let denies = |at: usize| {
+            let excepts = tokens[at].word == "but" && self.used.get(at + 1) == Some(&true);
+            let next = tokens.get(at + 1).map_or("", |next| &next.term);
+            !self.used[at]
+                && (excepts || tokens[at].is_denial())
+                && !self.profile.has_pair(&tokens[at].term, next)
+        };
+        !self.takes_request()
+            && self.profile.tool.role != Role::Remark
+            && (0..tokens.len()).any(denies)
     }
 
     /// Whether a parameter takes the whole request, so that no word is lost.

@@ -245,9 +245,17 @@ impl Arguments<'_> {
                 .copied()
                 .filter(|at| !taken[*at])
                 .collect();
-            let pieces = runs(own.iter().copied());
+            let mut pieces = runs(own.iter().copied());
+            // An argument does not end in the middle of "New York".
+            for piece in &mut pieces {
+                let place = request
+                    .mention_at(piece.end - 1)
+                    .filter(|one| matches!(one.value, Typed::Place(_)));
+                piece.end = place.map_or(piece.end, |place| request.within(&place.span).end);
+            }
             // "It" or "that" points at something that the request does not hold.
-            let is_empty = parameter.kind == Kind::Text && !own.iter().any(says_something);
+            let is_empty =
+                parameter.kind == Kind::Text && own.len() < 2 && !own.iter().any(says_something);
             match value(request, &parameter.kind, &pieces).filter(|_| !is_empty) {
                 Some(value) if found.iter().all(|(other, ..)| *other != parameter) => {
                     found.push((parameter, value, pieces))

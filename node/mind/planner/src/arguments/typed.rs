@@ -191,7 +191,20 @@ impl<'a> Arguments<'a> {
         for value in values {
             let says_something = |tokens: &Range<usize>| {
                 let mut said = request.tokens[tokens.clone()].iter();
-                value.is_number() || said.any(|token| !self.words.is_function_word(&token.term))
+                // In "from euros to dollars", a parameter's name says whose value comes next.
+                let before = tokens
+                    .start
+                    .checked_sub(1)
+                    .map(|at| &request.tokens[at].word);
+                let is_others = self.profile.parameters.iter().any(|other| {
+                    other != parameter
+                        && other.kind == parameter.kind
+                        && Some(&other.name) == before
+                });
+                !is_others
+                    && (value.is_number()
+                        || parameter.is_required
+                        || said.any(|token| !self.words.is_function_word(&token.term)))
             };
             found.extend(
                 places_of(value, request)

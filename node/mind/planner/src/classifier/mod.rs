@@ -380,10 +380,11 @@ impl Comparison<'_> {
         found
     }
 
-    /// The class, tool or topic, that the request resembles most.
-    pub(crate) fn nearest_class(&self) -> usize {
+    /// The class, tool or topic, that the request resembles most, and its mean cosine to it.
+    pub(crate) fn nearest_class(&self) -> (usize, f32) {
         let overall = |class: usize| self.views().map(|view| view.classes[class].overall()).sum();
-        best((0..self.classifier.ranges.len()).map(overall))
+        let class = best((0..self.classifier.ranges.len()).map(overall));
+        (class, overall(class) / self.views().count() as f32)
     }
 
     /// The features of a tool that come from the comparison.

@@ -60,6 +60,8 @@ fn a_claim_of_an_act_is_told_from_an_answer() {
         "Sure. I have set a reminder for 5 pm.",
         "I've sent the letter to Bob.",
         "Your table has been booked!",
+        "I have reserved a table.",
+        "I booked a table.",
         "I'll remind you at noon.",
     ] {
         assert!(claims_act(text, false, false), "{text}");
@@ -70,6 +72,10 @@ fn a_claim_of_an_act_is_told_from_an_answer() {
         "You could set a reminder on your phone.",
         "I am sorry to hear that.",
         "It is 391.",
+        "I have no way to do that.",
+        "I have heard of it.",
+        "I will explain how it works.",
+        "I think so.",
         "Hello",
     ] {
         assert!(!claims_act(text, false, false), "{text}");

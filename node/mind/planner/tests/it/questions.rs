@@ -33,6 +33,15 @@ fn a_missing_value_comes_with_the_next_sentence() {
 }
 
 #[test]
+fn an_unreadable_value_leaves_the_question_open() {
+    let question = unsure("Set a reminder to feed the hens");
+    assert_eq!(
+        reply(&question, "soon"),
+        Reply::Answer(Understanding::Unsure(question.clone()))
+    );
+}
+
+#[test]
 fn a_new_request_is_never_taken_as_a_value() {
     for asked in [
         "Set a reminder to feed the hens",

@@ -124,6 +124,25 @@ fn no_act_is_ordered_by_words_that_may_be_a_condition() {
 }
 
 #[test]
+fn a_denied_request_is_not_done() {
+    for text in [
+        "Don't remind me tomorrow at 9 to ring Uli",
+        "Do not book a table on the terrace",
+        "Book a table, anywhere but indoors",
+    ] {
+        assert_not_sure(text);
+    }
+    assert_eq!(
+        sure("Remind me tomorrow at 8 not to water the cactus").parameters["text"],
+        "not to water the cactus"
+    );
+    assert_eq!(
+        sure("Don't let me forget to ring Uli tomorrow at 9").tool,
+        "set_reminder"
+    );
+}
+
+#[test]
 fn each_part_of_a_request_is_done_or_named() {
     let steps = |text: &str| match understand(text) {
         Understanding::Sure(plan) => plan.steps,

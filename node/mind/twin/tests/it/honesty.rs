@@ -495,7 +495,7 @@ async fn nothing_is_done_that_a_goal_only_speaks_of() {
 #[tokio::test]
 async fn private_words_do_not_travel_however_they_are_written() {
     let private =
-        "check the health of this machine for zacharias and report to nightingale above 80%";
+        "zacharias nightingale, check the health of this machine and report anything above 80%";
     let (rig, done) = told(private).await;
     assert_eq!(done.status, GoalStatus::Completed, "{}", done.output);
     let published = rig.hive.published.lock().unwrap();
