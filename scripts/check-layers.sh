@@ -17,7 +17,7 @@ without() { # package, crates that must not be in its tree
     done
 }
 
-for pure in pagi-messages pagi-playbook pagi-election pagi-policy pagi-didcomm pagi-credentials pagi-mailbox pagi-reputation pagi-task pagi-sync pagi-readers; do
+for pure in pagi-messages pagi-playbook pagi-election pagi-policy pagi-didcomm pagi-credentials pagi-mailbox pagi-task pagi-sync pagi-readers; do
     without "$pure" tokio redb libp2p wasmtime axum
 done
 without pagi-planner libp2p wasmtime axum redb pagi-store pagi-twin

@@ -19,6 +19,7 @@ pub mod error;
 pub mod foreign;
 pub mod proof;
 mod rdf;
+pub mod reputation;
 pub mod status;
 
 pub use credential::{

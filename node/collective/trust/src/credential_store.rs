@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use pagi_credentials::reputation::{Flow, Standing, Vouch, standings};
 use pagi_credentials::{
     Claims, CredentialError, ProofError, StatusList, Verified, list_id, status::PLACES, verify,
 };
 use pagi_messages::Did;
-use pagi_reputation::{Flow, Standing, Vouch, standings};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

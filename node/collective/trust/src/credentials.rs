@@ -6,11 +6,11 @@ use pagi_api::{
     ApiError, Thing, now_ms, now_text,
     trust::{AddCredential, CredentialView},
 };
+use pagi_credentials::reputation::Standing;
 use pagi_credentials::{
     Claims, CredentialError, StatusEntry, StatusList, Verified, issue, list_id, proof, verify,
 };
 use pagi_messages::{Did, SigningIdentity, cid_of};
-use pagi_reputation::Standing;
 use pagi_store::{AuditRecord, Batch, Store};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;

@@ -1,11 +1,11 @@
 //! A thousand fakes that vouch for each other beside twenty honest members, as a table. The worst that
 //! can come of it: a fake stands as high as the best of those it took in, less one step.
-//! `cargo run -p pagi-reputation --features examples --example sybil`.
+//! `cargo run -p pagi-credentials --features examples --example sybil`.
 
 use std::collections::BTreeMap;
 
+use pagi_credentials::reputation::{Flow, Standing, Vouch, standings};
 use pagi_messages::{Did, SigningIdentity};
-use pagi_reputation::{Flow, Standing, Vouch, standings};
 
 const NOW: u64 = 1_800_000_000;
 const HONEST: u32 = 20;
