@@ -82,6 +82,10 @@ pub struct Scored {
 
 /// What one clause is for.
 #[derive(Clone, Debug)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "a request has only a few readings"
+)]
 pub(crate) enum Reading {
     /// The tool is certain; its arguments may not be.
     Tool(Call),

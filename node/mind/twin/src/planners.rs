@@ -15,12 +15,14 @@ const MAX_PLANNERS: usize = 3;
 /// The hash of a planner's tools, and the name of its model.
 type Key = (u64, Option<String>);
 
+type Trained = (Key, Arc<Planner>);
+
 /// A cloneable handle to the trained planners.
 #[derive(Clone)]
 pub(crate) struct Planners {
     pub(crate) embeddings: Embeddings,
     /// The one used last comes first.
-    trained: Arc<tokio::sync::Mutex<VecDeque<(Key, Arc<Planner>)>>>,
+    trained: Arc<tokio::sync::Mutex<VecDeque<Trained>>>,
 }
 
 /// What a goal is understood with, besides its tools; see [`Context`].

@@ -1,4 +1,5 @@
 //! The memory alone, on a real store.
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod answers;
 mod forgetting;
