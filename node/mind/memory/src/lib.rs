@@ -17,6 +17,7 @@ mod copies;
 mod error;
 mod forget;
 mod index;
+mod introduction;
 pub mod lexical;
 mod memory;
 mod notes;

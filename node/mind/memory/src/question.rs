@@ -17,7 +17,7 @@ const AUXILIARIES: &[&str] = &[
 const FIRST_PERSON_SUBJECTS: &[&str] = &["i", "we"];
 const FIRST_PERSON: &[&str] = &["i", "we", "my", "our", "me", "us", "mine", "ours", "myself"];
 const SECOND_PERSON: &[&str] = &["you", "your", "yours"];
-const NEGATIONS: &[&str] = &["not", "no", "never"];
+pub(crate) const NEGATIONS: &[&str] = &["not", "no", "never"];
 /// Stems of verbs that frame a question: "do you know", "tell me", "what did I say".
 const FRAMING: &[&str] = &[
     "know", "tell", "say", "show", "rememb", "recal", "note", "mention",
@@ -42,6 +42,10 @@ const PREPOSITIONS_OF_PLACE: &[&str] = &[
     "in", "on", "at", "under", "behind", "near", "by", "to", "from", "inside", "outside", "above", "below",
     "between", "opposite", "with", "into",
 ];
+/// Properties of a thing that a person has.
+const PROPERTIES: &[&str] = &["size", "brand", "model"];
+/// Verbs that only say "have" in a question for such a property: "What size does Mia wear?"
+const VERBS_OF_HAVING: &[&str] = &["wear", "take", "use", "drive"];
 const WORDS_OF_METHOD: &[&str] = &["by", "with", "using", "via", "to", "first", "then"];
 const CONJUNCTIONS_OF_REASON: &[&str] = &["because", "since", "due", "so", "for"];
 
@@ -108,6 +112,12 @@ impl Question {
                 .first()
                 .is_some_and(|word| word.is_in(&["my", "our", "the"]));
         let mut keywords = keywords(&words);
+        if keywords
+            .iter()
+            .any(|key| key.is_class && PROPERTIES.contains(&key.stem.as_str()))
+        {
+            keywords.pop_if(|key| VERBS_OF_HAVING.contains(&key.stem.as_str()));
+        }
         let is_who = words.first().is_some_and(|word| word.text == "who");
         if keywords.is_empty() && is_who && has(&words, &["i"]) {
             keywords = self::keywords(&self::words("name"));
@@ -223,15 +233,15 @@ pub(crate) fn is_exact(word: &Word) -> bool {
     !word.text.is_ascii() || word.is_name || word.is_possessive || is_number(word) || is_time(word)
 }
 
-fn has(words: &[Word], any_of: &[&str]) -> bool {
+pub(crate) fn has(words: &[Word], any_of: &[&str]) -> bool {
     words.iter().any(|word| word.is_in(any_of))
 }
 
-fn is_number(word: &Word) -> bool {
+pub(crate) fn is_number(word: &Word) -> bool {
     word.has_digit() || word.is_in(NUMBERS)
 }
 
-fn is_time(word: &Word) -> bool {
+pub(crate) fn is_time(word: &Word) -> bool {
     word.is_in(TIMES) || (word.text.strip_suffix('s')).is_some_and(|one| TIMES.contains(&one))
 }
 

@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use rust_stemmers::{Algorithm, Stemmer};
 
-use crate::lexical::{is_function_word, is_unspaced, terms};
+use crate::{
+    introduction::own_name,
+    lexical::{is_function_word, is_unspaced, terms},
+};
 
 /// English verb forms that the stemmer does not reduce, each with its base form.
 #[rustfmt::skip]
@@ -56,6 +59,7 @@ impl Word {
 }
 
 /// The words of `text`. Scripts without spaces yield character bigrams, and "don't" yields "do" and "not".
+/// "Call me Robin" also yields "my" and "name", the words by which it is asked for.
 pub(crate) fn words(text: &str) -> Vec<Word> {
     let stemmer = Stemmer::create(Algorithm::English);
     let text = text.replace('’', "'");
@@ -78,6 +82,9 @@ pub(crate) fn words(text: &str) -> Vec<Word> {
                 }
             }
         }
+    }
+    if let Some(at) = own_name(&found) {
+        found.splice(at..at, words("my name"));
     }
     found
 }

@@ -209,7 +209,10 @@ impl Parser<'_> {
                 ..term
             });
         }
-        let mut term = self.phrase().or_else(|| self.atom())?;
+        let mut term = self
+            .phrase()
+            .or_else(|| self.attempt(Self::fraction_in_digits))
+            .or_else(|| self.atom())?;
         while !term.is_open {
             let is_factorial =
                 self.words.is(self.at, "!") && self.words.is_glued(self.at) && self.is_factorial();
@@ -228,6 +231,29 @@ impl Parser<'_> {
             };
         }
         Some(term)
+    }
+
+    /// "1/2" next to a word is one number, as in "6 divided by 1/2". Among symbols the usual precedence holds.
+    fn fraction_in_digits(&mut self) -> Option<Term> {
+        let (words, at) = (self.words, self.at);
+        let start = at - usize::from(words.follows(at, "-|−"));
+        let is_word = |at| words.get(at).starts_with(char::is_alphabetic);
+        let is_fraction = words.is(at + 1, "/")
+            && words.is_glued(at + 1)
+            && words.is_glued(at + 2)
+            && numbers::digits(words.get(at))
+                .and(numbers::digits(words.get(at + 2)))
+                .is_some();
+        let is_bound = words.follows(start, "/|÷|^")
+            || words.take(back(start, 2), "* *|remainder of").is_some()
+            || words.take(at + 3, "/|^|* *|²|³|%").is_some()
+            || words.is(at + 3, "!") && at + 4 < words.len();
+        if !is_fraction || is_bound || !is_word(back(start, 1)) && !is_word(at + 3) {
+            return None;
+        }
+        let numerator = self.atom()?;
+        self.expect("/")?;
+        Some(numerator.join("/", &self.atom()?))
     }
 
     /// Whether the "!" ahead is an operator: the one that ends "2 plus 3!" is not.

@@ -4,7 +4,7 @@ use jiff::{Span, civil::Time};
 
 use crate::{
     day,
-    numbers::{index, number, whole},
+    numbers::{index, is_pronoun, number, whole},
     tokens::{Words, back},
 };
 
@@ -91,7 +91,11 @@ fn minutes_first(words: &Words, at: usize) -> Option<(i64, usize)> {
         || words.is(start, "quarter")
         || words.take(start, "half before").is_some()
         || words.follows(at, "at") && minutes % 5 == 0;
+    // In "at ten to call Bob" no hour follows, so ten is the hour.
+    let has_hour = words.is(link + 1, "noon|midday|midnight")
+        || hour_first(words, link + 1).is_some() && !is_pronoun(words, link + 1);
     match words.get(link) {
+        _ if !has_hour => None,
         "past" => Some((minutes, link + 1)),
         "after" if is_time => Some((minutes, link + 1)),
         "to" | "till" | "before" if is_time => Some((-minutes, link + 1)),

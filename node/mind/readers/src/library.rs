@@ -17,7 +17,8 @@ use crate::{
 
 /// Maximum phrases of one text that are given to the library.
 const MAX_PHRASES: usize = 3;
-const HOLIDAYS: &str = "christmas|xmas|easter|thanksgiving|halloween|new year|new years|good friday|black friday|\
+/// `holidayword` stands for a foreign holiday whose date is not known.
+const HOLIDAYS: &str = "holidayword|christmas|xmas|easter|thanksgiving|halloween|new year|new years|good friday|black friday|\
     valentine day|valentines day|mother day|mothers day|father day|fathers day|labor day|memorial day|boxing day|\
     independence day|veterans day|st patrick day|st patricks day";
 /// Phrases that the library knows only in other words.
@@ -90,7 +91,12 @@ fn rare_phrase(words: &Words, at: usize) -> Option<usize> {
             );
         let ends =
             words.is_break(end) || words.is(end, AFTER_TIME) || words.is(end, "morning|evening");
-        return (is_introduced && ends).then_some(end);
+        // The words around a translated name are mostly unknown, so they cannot decide.
+        let is_translated = !words
+            .written(at..at + 1)
+            .to_lowercase()
+            .starts_with(words.get(at));
+        return (is_translated || is_introduced && ends).then_some(end);
     }
     let unit = ordinal(words, at)
         .map(|(_, end)| end)
@@ -106,11 +112,10 @@ fn rare_phrase(words: &Words, at: usize) -> Option<usize> {
 pub(crate) fn days(words: &Words, today: Date) -> Vec<(Range<usize>, Day)> {
     let read = |at| {
         let range = at..rare_phrase(words, at)?;
-        let phrase = words
-            .written(range.clone())
-            .to_lowercase()
-            .replace('’', "'")
-            .replace("'s", "");
+        let phrase = range.clone().fold(String::new(), |phrase, at| {
+            let is_joined = phrase.is_empty() || words.is_glued(at) && words.is(at, "st|nd|rd|th");
+            phrase + if is_joined { "" } else { " " } + words.get(at)
+        });
         let is_past = words.follows(at, "was|since")
             && words.take(at, HOLIDAYS).is_some()
             && !phrase.ends_with(" year");

@@ -60,6 +60,13 @@ pub(crate) fn ordinal(words: &Words, at: usize) -> Option<(i64, usize)> {
     if words.is_glued(at + 1) && words.is(at + 1, "st|nd|rd|th") {
         return Some((word.parse().ok()?, at + 2));
     }
+    // An ordinal from another language is one token, since "second" would also be a unit.
+    if let Some(value) = word
+        .strip_suffix("th")
+        .and_then(|digits| digits.parse().ok())
+    {
+        return Some((value, at + 1));
+    }
     if let Some(tens) = index(TENS, word) {
         let ones = index(ORDINALS, words.get(at + 1)).filter(|ones| *ones < 9)?;
         return Some((tens * 10 + 21 + ones, at + 2));

@@ -30,9 +30,9 @@ fn a_time_is_read_from_all_its_pieces() {
     check(&[
         ("Remind me tonight to feed the cat at eight pm", "01-15T20:00"), ("call Anna six-thirty tomorrow evening", "01-16T18:30"),
         ("the tax return on May ten", "05-10T09:00"), ("my call at four pm", "01-15T16:00"), ("at 6 p.m. to call", "01-15T18:00"),
-        ("for tomorrow to buy milk", "01-16T09:00"), ("on the twenty eighth", "01-28T09:00"), ("half past seven", "01-16T07:30"),
+        ("for tomorrow to buy milk", "01-16T09:00"), ("on the twenty eighth", "01-28T09:00"), ("half past seven", "01-15T19:30"),
         ("at a quarter to one", "01-15T12:45"), ("in an hour and a half", "01-15T11:30"), ("day after tomorrow", "01-17T09:00"),
-        ("five days from now", "01-20T10:00"), ("tomorrow at 5", "01-16T17:00"), ("at 5:30", "01-15T17:30"), ("at 9", "01-16T09:00"),
+        ("five days from now", "01-20T10:00"), ("tomorrow at 5", "01-16T17:00"), ("at 5:30", "01-15T17:30"), ("at 9", "01-15T21:00"),
         ("today at 8", "01-15T20:00"), ("tomorrow morning at 6", "01-16T06:00"), ("at 12 am", "01-16T00:00"),
         ("tonight at midnight", "01-16T00:00"), ("a week from Monday", "01-25T09:00"), ("Tuesday next week", "01-19T09:00"),
         ("on Monday, 1 February at noon", "02-01T12:00"), ("on 24.12.2027", "12-24T09:00"), ("at 745am", "01-16T07:45"),
@@ -73,7 +73,7 @@ fn what_is_not_read_whole_is_asked() {
         ("Monday the 19th", "Leftover"), ("tomorrow at lunchtime", "Leftover"), ("every year", "Leftover"),
         ("at 5pm on my birthday", "Leftover"), ("on payday at 5pm", "Leftover"), ("the next day at 5pm", "Range"),
         ("at 5pm in a few days", "Leftover"), ("a week on Tuesday", "Leftover"), ("tomorrow lunchtime", "Leftover"),
-        ("dinner at 7", "Ambiguous"), ("wake me at 6", "Ambiguous"), ("Friday at 7", "Ambiguous"), ("tomorrow read John 3:16", "Ambiguous"),
+        ("dinner tomorrow at 7", "Ambiguous"), ("wake me at 6", "Ambiguous"), ("Friday at 7", "Ambiguous"), ("tomorrow read John 3:16", "Ambiguous"),
         ("at 8am and 8pm", "Ambiguous"), ("on 3/4", "Ambiguous"), ("next Sunday", "Ambiguous"), ("Monday night at 1", "Ambiguous"),
         ("tomorrow that the meeting is at 3", "Ambiguous"), ("next week", "Range"), ("in March at 9", "Range"),
         ("from 3 to 5pm", "Range"), ("today", "Range"), ("yesterday", "Past"), ("today at 8am", "Past"),
@@ -142,6 +142,68 @@ fn a_calculation_is_read_whole() {
         "Convert 50 euros to dollars", "$5 plus 3 euros", "3 times a day", "Is it over 30?", "What is 42?"] {
         assert_eq!(arithmetic(text), None, "{text}");
     }
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_fraction_among_words_is_one_number() {
+    check(&[
+        ("9 divided by 3/4", "9 / (3 / 4)"), ("1/3 divided by 1/6", "1 / 3 / (1 / 6)"), ("8 to the power of 1/3", "8^(1 / 3)"),
+        ("2/5 squared", "(2 / 5)^2"), ("half of 5/8", "5 / 8 / 2"), ("the square root of 1/9", "sqrt(1 / 9)"),
+        ("4 over -1/2", "4 / -(1 / 2)"), ("What is 8/1/2?", "8 / 1 / 2"), ("What is 3/4^2?", "3 / 4^2"),
+        ("2^1/2 plus 1", "2^1 / 2 + 1"), ("the remainder of 17/5", "17 mod 5"),
+    ], |text| arithmetic(text).map(|found| found.expression).unwrap_or_default());
+}
+
+#[test]
+#[rustfmt::skip]
+fn minutes_come_first_only_before_an_hour() {
+    check(&[
+        ("Remind me tomorrow at 10 to ring Ida", "01-16T10:00"), ("tomorrow at ten to leave", "01-16T10:00"),
+        ("at 5 to water the beans", "01-15T17:00"), ("at 20 to lock up", "01-15T20:00"), ("at twenty to pick up Ida", "01-15T20:00"),
+        ("at ten to six", "01-15T17:50"), ("at 5 to noon", "01-15T11:55"), ("a train on April 2nd for two adults", "04-02T09:00"),
+        ("on March 3rd for two passengers", "03-03T09:00"), ("on the 2nd Friday of March", "03-12T09:00"),
+    ], |text| read(text, Language::English, true));
+    let found = mentions("on March 3rd for two passengers", &now(), Language::English);
+    assert_eq!(found, [Mention { span: 0..12, value: Typed::Time }, Mention { span: 17..20, value: Typed::Number(2.0) }]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_bare_hour_is_never_silently_past() {
+    let at = |hour: &str, text, future| {
+        let now = format!("2027-01-15T{hour}[UTC]").parse().unwrap();
+        let times = match when(text, &now, Language::English, future) {
+            Err(Unclear::Ambiguous(times)) => times,
+            one => vec![one.unwrap()],
+        };
+        times.iter().map(|time| &time.schedule[8..16]).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(at("18:52", "at 8", true), "15T20:00");
+    assert_eq!(at("21:00", "at 8", true), "16T08:00");
+    assert_eq!(at("18:52", "at 5", true), "16T17:00");
+    assert_eq!(at("18:52", "wake me at 8", true), "16T08:00");
+    assert_eq!(at("18:52", "at 8", false), "15T08:00 15T20:00");
+    assert_eq!(at("21:00", "at 8", false), "15T08:00 16T08:00");
+    assert_eq!(at("18:52", "who was here at 8", false), "15T08:00");
+}
+
+#[test]
+#[rustfmt::skip]
+fn foreign_ordinals_and_holidays_are_days() {
+    let day = |text: &str, language| {
+        let is_time = mentions(text, &now(), language).iter().any(|one| one.value == Typed::Time);
+        let found = read(text, language, false);
+        assert_eq!(is_time, found != "NoTime", "{text}");
+        found.replace("T09:00", "")
+    };
+    check(&[("Welcher Tag ist der erste Mai?", "05-01"), ("am dritten Juni", "06-03"), ("am einundzwanzigsten März", "03-21"),
+        ("Wann ist Ostern?", "03-28"), ("Ist Weihnachten bald?", "12-25"), ("an Heiligabend", "12-24"), ("Wann ist Silvester?", "12-31"),
+        ("Wann ist Neujahr?", "01-01"), ("Wann ist Pfingsten?", "Leftover"), ("Frohe Ostern", "NoTime"),
+        ("in einer zweiten Mail", "NoTime")], |text| day(text, Language::German));
+    check(&[("圣诞节是星期几", "12-25"), ("元旦是星期几", "01-01"), ("春节是几号", "Leftover")], |text| day(text, Language::Chinese));
+    check(&[("le premier mai", "05-01"), ("Quand est Noël ?", "12-25")], |text| day(text, Language::French));
+    check(&[("el primero de mayo", "05-01"), ("¿Cuándo es Navidad?", "12-25")], |text| day(text, Language::Spanish));
 }
 
 #[test]

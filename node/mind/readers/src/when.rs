@@ -17,6 +17,9 @@ use crate::{
     tokens::Words,
 };
 
+/// Words that put a bare hour in the morning.
+const MORNING_WORDS: &str = "morning|breakfast|wake|alarm";
+
 /// The time that a sentence names.
 #[derive(Clone, Debug, PartialEq)]
 pub struct When {
@@ -89,7 +92,8 @@ pub fn time_in_words(time: &ZonedDateTime) -> String {
 /// The one time that a sentence names, even in several pieces: "tonight … at eight pm".
 ///
 /// A day without an hour means 9:00. An hour from 1 to 6 without "am" is in the afternoon, one from 7 to 11 in the
-/// morning. With `future`, as for a reminder, the time must lie ahead.
+/// morning. With `future`, as for a reminder, the time must lie ahead: "at 8" in the afternoon is 20:00. Without it,
+/// such an hour that has passed today and has no day is [`Unclear::Ambiguous`].
 ///
 /// # Errors
 /// [`Unclear`], which says what to ask.
@@ -210,6 +214,14 @@ impl Fields {
         Some(fields)
     }
 
+    /// Whether the hour may be in either half of the day.
+    fn has_bare_hour(&self) -> bool {
+        self.part.is_none()
+            && self
+                .clock
+                .is_some_and(|clock| clock.notation != Notation::Exact)
+    }
+
     fn time(&self) -> Option<Time> {
         let default = Clock::exact(self.part.unwrap_or(DayPart::Morning) as i64, 0);
         self.clock.unwrap_or(default).time(self.part)
@@ -290,7 +302,7 @@ impl Reader<'_> {
         let is_today =
             fields.days == [Day::Weekday(self.now.weekday())] && fields.time()? <= self.now.time();
         let part = match clock.hour {
-            1..=6 if has("morning|breakfast|wake|alarm") => DayPart::Morning,
+            1..=6 if has(MORNING_WORDS) => DayPart::Morning,
             7..=11 if is_today || has("evening|night|dinner|supper|bed") => DayPart::Evening,
             _ => return None,
         };
@@ -338,6 +350,16 @@ impl Reader<'_> {
             .ok()
     }
 
+    /// When a bare hour that has passed today comes next: this evening, or else tomorrow.
+    fn next_bare_hour(&self, time: Time) -> Option<ZonedDateTime> {
+        let (today, evening) = (self.now.date(), time.wrapping_add(12.hours()));
+        let is_morning = (0..self.words.len()).any(|at| self.words.is(at, MORNING_WORDS));
+        match evening > self.now.time() && !is_morning {
+            true => self.at(today, evening),
+            false => self.at(today.tomorrow().ok()?, time),
+        }
+    }
+
     fn starts(&self, fields: &Fields) -> Option<Vec<ZonedDateTime>> {
         let (now, today, mut time) = (self.now, self.now.date(), fields.time()?);
         let has_passed = self.future && time <= now.time();
@@ -357,6 +379,14 @@ impl Reader<'_> {
                 }
                 (offset.seconds == 0).then(|| vec![then.date()])?
             }
+            (None, []) if fields.has_bare_hour() && time <= now.time() && !is_past_tense => {
+                let past = self.at(today, time).filter(|_| !self.future);
+                return Some(
+                    past.into_iter()
+                        .chain([self.next_bare_hour(time)?])
+                        .collect(),
+                );
+            }
             (None, []) => return Some(vec![self.at(soonest, time)?]),
             (None, [day]) => day.dates(soonest, step),
             // "Friday the 13th": the weekday must agree with the date, unless that is the question.
@@ -368,11 +398,7 @@ impl Reader<'_> {
             }
             _ => return None,
         };
-        let is_open = fields
-            .clock
-            .is_some_and(|clock| clock.notation != Notation::Exact)
-            && fields.part.is_none();
-        if dates == [today] && has_passed && is_open && time.hour() < 12 {
+        if dates == [today] && has_passed && fields.has_bare_hour() && time.hour() < 12 {
             time = time.wrapping_add(12.hours());
         }
         // "Friday at midnight" and "Friday night at 1" may mean either of two days; "tonight at 1" only the later.

@@ -48,7 +48,7 @@ fn words_name_times() {
     let friday = "2027-01-15T10:00";
     for (when, times) in [
         ("in 2 hours", "01-15T12:00"), ("in an hour and ten minutes", "01-15T11:10"), ("in half an hour", "01-15T10:30"),
-        ("tomorrow at 9", "01-16T09:00"), ("at 9", "01-16T09:00"), ("at 5:30 pm", "01-15T17:30"),
+        ("tomorrow at 9", "01-16T09:00"), ("at 9", "01-15T21:00"), ("at 5:30 pm", "01-15T17:30"),
         ("tonight at 8", "01-15T20:00"), ("Tomorrow evening", "01-16T18:00"), ("on Monday", "01-18T09:00"),
         ("next friday at noon", "01-22T12:00"), ("2027-02-01 08:15", "02-01T08:15"), ("2027-02-01T08:15Z", "02-01T09:15"),
         ("on January 3rd", "01-03T09:00"), ("3 feb at 3", "02-03T15:00"), ("tomorrow 9am", "01-16T09:00"),
