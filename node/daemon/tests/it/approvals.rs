@@ -250,10 +250,10 @@ async fn a_model_writes_to_a_sender_only_where_the_goal_orders_a_reply() {
     )
     .await;
     for (goal, status) in [
-        ("Is there any mail for me?", "refused"),
-        ("Read my mail but don't answer her", "refused"),
-        ("Should I read my mail and answer her?", "refused"),
-        ("Is there any mail for me? Answer her.", "ok"),
+        ("Are there any messages for me?", "refused"),
+        ("Read my messages but don't answer her", "refused"),
+        ("Should I read my messages and answer her?", "refused"),
+        ("Are there any messages for me? Answer her.", "ok"),
     ] {
         let asked = node.ask(own["twin_id"].as_str().unwrap(), goal).await;
         assert_eq!(

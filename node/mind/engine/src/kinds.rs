@@ -21,10 +21,8 @@ pub type Text = (String, Vector);
 #[derive(Default)]
 pub struct Kinds {
     names: Vec<String>,
-    /// The kind and embedding of each example, followed by those of the descriptions of kinds.
+    /// The kind and embedding of each example.
     texts: Vec<(usize, Vector)>,
-    /// How many of `texts` are examples.
-    examples: usize,
     /// For each term, the texts that have it, with its weight there.
     terms: HashMap<String, Vec<(usize, f32)>>,
     /// For each kind, a weight for each of `texts`.
@@ -32,15 +30,11 @@ pub struct Kinds {
 }
 
 impl Kinds {
-    /// Trains on `examples` of kinds and on descriptions of them (`about`), each paired with the kind's name. The
-    /// time is cubic in the number of texts; 2,000 take about a second.
+    /// Trains on `all` examples, each paired with its kind's name. The time is cubic in their number; 2,000 take
+    /// about a second.
     #[must_use]
-    pub fn learn(examples: Vec<(String, Text)>, about: Vec<(String, Text)>) -> Self {
-        let mut kinds = Self {
-            examples: examples.len(),
-            ..Self::default()
-        };
-        let all: Vec<(String, Text)> = examples.into_iter().chain(about).collect();
+    pub fn learn(all: Vec<(String, Text)>) -> Self {
+        let mut kinds = Self::default();
         let names: BTreeSet<&String> = all.iter().map(|(name, _)| name).collect();
         kinds.names = names.into_iter().cloned().collect();
         for (name, (_, meaning)) in &all {
@@ -57,7 +51,7 @@ impl Kinds {
     #[must_use]
     pub fn scores(&self, text: &Text) -> BTreeMap<&str, f32> {
         let mut nearest = vec![0.0_f32; self.names.len()];
-        for (kind, example) in self.texts.iter().take(self.examples) {
+        for (kind, example) in &self.texts {
             nearest[*kind] = nearest[*kind].max(example.likeness(&text.1));
         }
         let alike = self.alike(text, self.texts.len());
@@ -225,15 +219,12 @@ mod tests {
     #[test]
     fn what_sets_a_kind_apart_counts_more_than_what_all_share() {
         let example = |name: &str, numbers| (name.to_owned(), text("", numbers));
-        let kinds = Kinds::learn(
-            vec![
-                example("ask", [1.0, 0.2, 0.9]),
-                example("ask", [1.0, 0.2, -0.9]),
-                example("tell", [1.0, -0.2, 0.8]),
-                example("tell", [1.0, -0.2, -0.3]),
-            ],
-            Vec::new(),
-        );
+        let kinds = Kinds::learn(vec![
+            example("ask", [1.0, 0.2, 0.9]),
+            example("ask", [1.0, 0.2, -0.9]),
+            example("tell", [1.0, -0.2, 0.8]),
+            example("tell", [1.0, -0.2, -0.3]),
+        ]);
         let scores = kinds.scores(&text("", [1.0, 0.2, 0.3]));
         assert!(scores["ask"] > scores["tell"], "{scores:?}");
         assert!(Kinds::default().scores(&text("", [1.0; 3])).is_empty());
@@ -242,13 +233,10 @@ mod tests {
     #[test]
     fn words_tell_apart_what_is_about_the_same_thing() {
         let dentist = |words: &str| text(words, [1.0, 0.3, 0.0]);
-        let kinds = Kinds::learn(
-            vec![
-                ("ask".to_owned(), dentist("When is the dentist?")),
-                ("tell".to_owned(), dentist("Note that the dentist moved")),
-            ],
-            Vec::new(),
-        );
+        let kinds = Kinds::learn(vec![
+            ("ask".to_owned(), dentist("When is the dentist?")),
+            ("tell".to_owned(), dentist("Note that the dentist moved")),
+        ]);
         let asked = kinds.scores(&dentist("When is my check-up?"));
         let told = kinds.scores(&dentist("Note that my check-up is at 9"));
         assert!(asked["ask"] > asked["tell"] && told["tell"] > told["ask"]);

@@ -130,10 +130,14 @@ impl Planner {
             .filter(|value| value.starts_with("did:") && !text.contains(*value))
             .count();
         let is_order = |clause: &str| {
-            let all = tokens(clause);
+            let request = Request::read(clause, Language::English, now);
+            let all = &request.tokens;
             let mut slots = vec![None; all.len()];
             for value in &values {
-                locate(value, &all, &mut slots, 0);
+                locate(value, all, &mut slots, 0);
+            }
+            if (0..all.len()).any(|at| slots[at].is_none() && request.mention_at(at).is_some()) {
+                return false;
             }
             let frame: Vec<&String> = all
                 .iter()

@@ -29,6 +29,8 @@ const SURE_DESPITE_WORDS: f32 = 0.94;
 const CERTAIN: f32 = 0.95;
 /// Minimum probability at which a tool is offered as a choice.
 const POSSIBLE: f32 = 0.15;
+/// Minimum probability of a further choice, as a fraction of the first one's.
+const RUNNER_UP: f32 = 0.12;
 /// Minimum cosine to the examples of an act for a request to count as one.
 const MIN_RESEMBLANCE: f32 = 0.25;
 /// Maximum number of choices in a question.
@@ -94,6 +96,16 @@ pub(crate) enum Reading {
     None(Decline),
 }
 
+/// A tool that a clause may be for.
+struct Candidate {
+    /// Its index among the planner's tools.
+    tool: usize,
+    role: Role,
+    call: Call,
+    /// The probability from which it is taken without asking.
+    sure_from: f32,
+}
+
 /// Understands requests for a fixed set of tools.
 pub struct Planner {
     profiles: Vec<Profile>,
@@ -115,7 +127,7 @@ fn order_words(topics: &[(Need, Vec<String>)]) -> FxHashSet<String> {
         used.into_iter()
             .for_each(|term| *counts.entry(term).or_default() += 1.0);
     }
-    counts.retain(|_, count| *count >= ORDER_SHARE * acts.len() as f32);
+    counts.retain(|term, count| term != NUMBER && *count >= ORDER_SHARE * acts.len() as f32);
     counts.into_keys().collect()
 }
 
@@ -451,70 +463,104 @@ impl Planner {
         given.is_some_and(|given| given.iter().any(is_lost))
     }
 
+    /// The call of `tool` that a request may ask for; `None` if its words rule the tool out.
+    fn candidate(
+        &self,
+        tool: usize,
+        request: &Request<'_>,
+        (comparison, vector): &(Comparison<'_>, Option<Vector>),
+        context: &Context<'_>,
+    ) -> Option<Candidate> {
+        let (profile, by_meaning) = (
+            &self.profiles[tool],
+            comparison.evidence() == Evidence::Meaning,
+        );
+        let Tool { info, role } = &profile.tool;
+        let (arguments, features) = self.weigh(tool, request, comparison);
+        let is_learned = info.read_only && context.learned.contains(&info.name);
+        let odds = comparison.network().log_odds(&features) + if is_learned { LESSON } else { 0.0 };
+        let mut call = self.call(
+            profile,
+            request.text,
+            &arguments,
+            1.0 / (1.0 + (-odds).exp()),
+        );
+        call.doubts.is_guess |= match by_meaning {
+            true => self.lacks_value(tool, vector.as_ref(), &call),
+            false => arguments.may_drop_words(call.confidence >= CERTAIN),
+        };
+        let is_plain =
+            arguments.unexplained().next().is_none() && (call.is_ordered || info.read_only);
+        let sure_from = if is_plain || profile.has_many_examples() || by_meaning {
+            SURE
+        } else {
+            SURE_DESPITE_WORDS
+        };
+        let is_possible = (*role != Role::Outright || call.is_ordered && call.confidence >= SURE)
+            && !arguments.is_denied();
+        // Without the user's approval, such a tool runs only by its own name.
+        call.is_ordered &= *role != Role::Outright || profile.is_named_by(arguments.frame());
+        is_possible.then_some(Candidate {
+            tool,
+            role: *role,
+            call,
+            sure_from,
+        })
+    }
+
     /// What one clause is for.
     pub(crate) fn read(&self, text: &str, context: &Context<'_>) -> Reading {
         let (language, is_foreign) = self.language(text);
         let request = Request::read(text, language, context.now);
-        let (comparison, vector) = self.compare(&request, is_foreign, context);
-        let by_meaning = comparison.evidence() == Evidence::Meaning;
-        let mut calls: Vec<(Call, Role, f32)> = Vec::new();
-        for tool in self.candidates(&comparison) {
-            let (profile, role) = (&self.profiles[tool], self.profiles[tool].tool.role);
-            let (arguments, features) = self.weigh(tool, &request, &comparison);
-            let is_learned =
-                profile.tool.info.read_only && context.learned.contains(&profile.tool.info.name);
-            let odds =
-                comparison.network().log_odds(&features) + if is_learned { LESSON } else { 0.0 };
-            let mut call = self.call(profile, text, &arguments, 1.0 / (1.0 + (-odds).exp()));
-            call.doubts.is_guess |= match by_meaning {
-                true => self.lacks_value(tool, vector.as_ref(), &call),
-                false => arguments.may_drop_words(call.confidence >= CERTAIN),
-            };
-            let is_plain = arguments.unexplained().next().is_none()
-                && (call.is_ordered || profile.tool.info.read_only);
-            let is_taught = profile.has_many_examples();
-            let least = if is_plain || is_taught || by_meaning {
-                SURE
-            } else {
-                SURE_DESPITE_WORDS
-            };
-            let is_outright = call.is_ordered && call.confidence >= SURE;
-            if (role != Role::Outright || is_outright) && !arguments.is_denied() {
-                calls.push((call, role, least));
-            }
+        let compared = self.compare(&request, is_foreign, context);
+        let (comparison, by_meaning) = (&compared.0, compared.0.evidence() == Evidence::Meaning);
+        let candidates = self
+            .candidates(comparison)
+            .filter_map(|tool| self.candidate(tool, &request, &compared, context));
+        let mut found: Vec<Candidate> = candidates.collect();
+        found.sort_by(|a, b| b.call.confidence.total_cmp(&a.call.confidence));
+        // Between tools that the request resembles equally, any lead is chance.
+        if let [first, others @ ..] = found.as_mut_slice() {
+            let tied = others
+                .iter_mut()
+                .filter(|other| comparison.is_tie(first.tool, other.tool));
+            tied.for_each(|other| other.call.confidence = first.call.confidence);
         }
-        let total = calls
+        let total = found
             .iter()
-            .map(|(call, ..)| call.confidence)
+            .map(|one| one.call.confidence)
             .sum::<f32>()
             .max(1.0);
-        calls
+        found
             .iter_mut()
-            .for_each(|(call, ..)| call.confidence /= total);
-        calls.sort_by(|a, b| b.0.confidence.total_cmp(&a.0.confidence));
+            .for_each(|one| one.call.confidence /= total);
         // Words in another language match examples only by chance, unless they are all in an argument.
-        let is_understood = |call: &Call| !is_foreign || by_meaning || call.is_ordered;
-        calls.retain(|(call, ..)| call.confidence >= POSSIBLE && is_understood(call));
+        found.retain(|one| !is_foreign || by_meaning || one.call.is_ordered);
+        let best = found.first().map_or(0.0, |one| one.call.confidence);
+        found.retain(|one| best >= POSSIBLE && one.call.confidence >= RUNNER_UP * best);
         let is_available = |call: &Call| !context.unavailable.contains(&call.tool);
-        match calls.first() {
-            Some((call, ..)) if !is_available(call) => {
+        if let Some(Candidate {
+            call,
+            role,
+            sure_from,
+            ..
+        }) = found.first()
+        {
+            if !is_available(call) {
                 return Reading::None(Decline::Unavailable(call.tool.clone()));
             }
-            Some((call, role, least))
-                if call.confidence >= *least && (!role.is_small_talk() || call.is_certain()) =>
-            {
+            if call.confidence >= *sure_from && (!role.is_small_talk() || call.is_certain()) {
                 return Reading::Tool(call.clone());
             }
-            _ => {}
         }
-        let offered = calls
+        let offered = found
             .into_iter()
-            .filter(|(call, role, _)| *role == Role::Ordinary && is_available(call));
-        let choices: Vec<Call> = offered.map(|(call, ..)| call).take(MAX_CHOICES).collect();
+            .filter(|one| one.role == Role::Ordinary && is_available(&one.call));
+        let choices: Vec<Call> = offered.map(|one| one.call).take(MAX_CHOICES).collect();
         match choices.is_empty() {
             false => Reading::Choices(choices),
             true if is_foreign && !by_meaning => Reading::None(Decline::Language),
-            true => Reading::None(Decline::Needs(self.need_of(&comparison))),
+            true => Reading::None(Decline::Needs(self.need_of(comparison))),
         }
     }
 

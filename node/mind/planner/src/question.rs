@@ -188,6 +188,16 @@ impl Planner {
             _ => "I am not sure. Which do you mean?".to_owned(),
         };
         let labels: Vec<String> = calls.iter().map(|call| self.label(call)).collect();
+        // Two tools may have the same description.
+        let distinct = |(call, label): (&Call, &String)| match labels
+            .iter()
+            .filter(|other| *other == label)
+            .count()
+        {
+            1 => label.clone(),
+            _ => format!("{label}, with `{}`", call.tool),
+        };
+        let labels: Vec<String> = calls.iter().zip(&labels).map(distinct).collect();
         Question::with_choices(text, calls.into_iter().zip(labels).collect())
     }
 

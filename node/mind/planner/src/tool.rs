@@ -201,7 +201,7 @@ pub(crate) struct Profile {
     pub(crate) tagger: OnceLock<Tagger>,
 }
 
-/// The terms that come with the same constant wherever they stand, at least twice.
+/// The terms that come with the same constant wherever they stand, at least three times.
 fn synonyms(annotated: &[Annotated], words: &WordIndex) -> Vec<(String, usize, Value)> {
     let mut by_term: FxHashMap<&str, Vec<&Annotated>> = FxHashMap::default();
     for example in annotated {
@@ -212,7 +212,7 @@ fn synonyms(annotated: &[Annotated], words: &WordIndex) -> Vec<(String, usize, V
     let mut found = Vec::new();
     for (term, examples) in by_term
         .into_iter()
-        .filter(|(_, examples)| examples.len() > 1)
+        .filter(|(_, examples)| examples.len() > 2)
     {
         let in_all = |constant: &&(usize, Value)| {
             examples.iter().all(|one| one.constants.contains(constant))

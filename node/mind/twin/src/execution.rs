@@ -331,7 +331,9 @@ impl Execution<'_> {
             _ if others.len() == question.calls().count() => question.clone(),
             _ => self.analysis.planner.offer(others),
         };
-        Ok(Outcome::unsure(question))
+        Ok(near
+            .into_iter()
+            .fold(Outcome::unsure(question), |asked, near| near.then(asked)))
     }
 
     /// Lets the small model propose the missing arguments. The user confirms them, since it is often wrong.

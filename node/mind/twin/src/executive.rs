@@ -24,7 +24,7 @@ use crate::{
     mind::Mind,
     outcome::{Outcome, Stop},
     ports::{SCHEDULE_GOAL, SET_REMINDER},
-    questions::Conversation,
+    questions::{Conversation, MAX_NAME_BYTES},
     trace::Trace,
     twins::check_goal,
 };
@@ -69,6 +69,15 @@ impl Mind {
         let (twin, start) = (self.require(twin_id)?, Instant::now());
         self.going(&twin)?;
         check_goal(&request.goal)?;
+        if request
+            .conversation
+            .as_ref()
+            .is_some_and(|name| name.len() > MAX_NAME_BYTES)
+        {
+            return Err(TwinError::Invalid(format!(
+                "the name of a conversation may have at most {MAX_NAME_BYTES} bytes"
+            )));
+        }
         if guest.is_some() {
             request.origin = Origin::Peer;
         }
@@ -118,11 +127,7 @@ impl Mind {
             Err(Stop::Cut(why)) => (self.cut_off(&trace, why).await, None),
             Err(Stop::Node(error)) => return Err(error),
         };
-        if let Some(question) = outcome
-            .question
-            .clone()
-            .filter(|_| !trace.is_off_the_record)
-        {
+        if let Some(question) = outcome.question.clone() {
             self.inner
                 .questions
                 .ask(conversation, question, Instant::now());

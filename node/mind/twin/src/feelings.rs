@@ -99,7 +99,7 @@ impl Mind {
             .into_iter()
             .zip(texts.into_iter().zip(vectors))
             .collect();
-        let kinds = tokio::task::spawn_blocking(|| Kinds::learn(examples, Vec::new())).await;
+        let kinds = tokio::task::spawn_blocking(|| Kinds::learn(examples)).await;
         let kinds = Arc::new(kinds.map_err(|error| ModelFault::Engine(error.to_string()))?);
         *learned = Some((model, kinds.clone()));
         Ok(kinds)

@@ -13,6 +13,9 @@ const LIFETIME: Duration = Duration::from_secs(15 * 60);
 /// Maximum number of open questions; the oldest gives way.
 const MAX_OPEN: usize = 256;
 
+/// Maximum length of the name of a conversation, in bytes.
+pub(crate) const MAX_NAME_BYTES: usize = 1024;
+
 /// Who talks with which twin. Only the same conversation can answer a question.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Conversation {

@@ -25,6 +25,8 @@ const MAX_TERMS: usize = 40;
 const OPENING: usize = 3;
 /// Number of the best tools by each kind of score that become candidates.
 const CANDIDATES: usize = 2;
+/// Maximum difference of two nearest cosines that count as equal. The means of a class may differ more, by its name.
+const TIE: f32 = 0.005;
 /// How sharply the best topics stand out when a request is related to a tool through them.
 const SHARPNESS: f32 = 20.0;
 
@@ -378,6 +380,15 @@ impl Comparison<'_> {
         found.sort_unstable();
         found.dedup();
         found
+    }
+
+    /// Whether the request resembles two tools equally.
+    pub(crate) fn is_tie(&self, one: usize, other: usize) -> bool {
+        self.views().all(|view| {
+            let (one, other) = (view.classes[one], view.classes[other]);
+            (one.nearest - other.nearest).abs() < TIE
+                && (one.overall() - other.overall()).abs() < 6.0 * TIE
+        })
     }
 
     /// The class, tool or topic, that the request resembles most, and its mean cosine to it.

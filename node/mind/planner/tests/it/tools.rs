@@ -94,6 +94,7 @@ fn only_a_plain_order_orders_a_call() {
             "Wait until I say go. Send an alert: the boiler leaks",
             false,
         ),
+        ("Send an alert in 5m: the boiler leaks", false),
         ("the boiler leaks", false),
     ] {
         assert_eq!(
