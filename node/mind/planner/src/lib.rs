@@ -34,6 +34,7 @@ mod claims;
 mod classifier;
 mod clauses;
 mod figures;
+mod language;
 mod limit;
 mod plan;
 mod planner;

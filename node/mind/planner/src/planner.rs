@@ -4,18 +4,17 @@ use std::hash::{Hash, Hasher};
 
 use jiff::ZonedDateTime;
 use pagi_model::Vector;
-use pagi_readers::Language;
 use rustc_hash::{FxHashMap, FxHashSet, FxHasher};
-use whatlang::{Detector, Lang};
 
 use crate::{
     arguments::{Arguments, time_value},
     classifier::{Classifier, Comparison, Embed, Encoder, Evidence, embedded},
     clauses::SCHEDULE_GOAL,
+    language,
     plan::{Call, Decline, Doubts},
     request::Request,
     schema::{Kind, Parameter, TimeFormat},
-    text::{NUMBER, Token, literals_in_words, terms, tokens},
+    text::{NUMBER, literals_in_words, terms},
     tool::{Profile, Role, Tool, describe},
     topics::{self, Need, TOPICS},
 };
@@ -39,8 +38,6 @@ pub(crate) const MAX_CHOICES: usize = 3;
 const LESSON: f32 = 1.5;
 /// Fraction of the topics that are acts in which a term must occur to be a word of any order, as "please" is.
 const ORDER_SHARE: f32 = 0.3;
-/// Maximum fraction of a request's words that examples know for its language to be looked into.
-const MAX_KNOWN_SHARE: f32 = 0.67;
 
 /// What a request is understood with, besides the tools.
 #[derive(Clone, Copy)]
@@ -233,56 +230,6 @@ impl Planner {
             .find(|profile| profile.tool.info.name == name)
     }
 
-    /// The language of `text`, and whether the examples are in another one.
-    fn language(&self, text: &str) -> (Language, bool) {
-        let all = tokens(text);
-        let is_word = |token: &&Token| {
-            token.literal.is_none()
-                && token.term != NUMBER
-                && token.word.contains(char::is_alphabetic)
-        };
-        // Names are in no language.
-        let unnamed = all
-            .iter()
-            .take(1)
-            .chain(all.iter().skip(1).filter(|token| !token.is_capitalised));
-        let words: Vec<&Token> = unnamed.filter(is_word).collect();
-        let is_known = |token: &&&Token| self.classifier.words.classes_with(&token.term) > 0;
-        let known = words.iter().filter(is_known).count() as f32 / words.len().max(1) as f32;
-        if words.is_empty() || known > MAX_KNOWN_SHARE && text.is_ascii() {
-            return (Language::English, false);
-        }
-        // Among all languages, a short English sentence with a name is often taken for a rare one.
-        let usual = [
-            Lang::Eng,
-            Lang::Deu,
-            Lang::Fra,
-            Lang::Spa,
-            Lang::Ita,
-            Lang::Nld,
-            Lang::Por,
-        ];
-        let found = match whatlang::detect_script(text) {
-            Some(whatlang::Script::Latin) => {
-                Detector::with_allowlist(usual.to_vec()).detect_lang(text)
-            }
-            _ => whatlang::detect_lang(text),
-        };
-        let language = match found {
-            Some(Lang::Deu) => Language::German,
-            Some(Lang::Fra) => Language::French,
-            Some(Lang::Spa) => Language::Spanish,
-            Some(Lang::Cmn) => Language::Chinese,
-            _ => Language::English,
-        };
-        let is_english = |token: &&&Token| self.classifier.words.is_function_word(&token.term);
-        let english = words.iter().filter(is_english).count() as f32 / words.len() as f32;
-        match found == Some(Lang::Eng) || english > 0.3 && known >= 0.5 {
-            true => (Language::English, false),
-            false => (language, known <= MAX_KNOWN_SHARE),
-        }
-    }
-
     fn compare(
         &self,
         request: &Request<'_>,
@@ -386,7 +333,7 @@ impl Planner {
     /// The tools that may be meant by `text`, with their features, for fitting the calibration.
     #[must_use]
     pub fn scores(&self, text: &str, context: &Context<'_>) -> Vec<Scored> {
-        let (language, is_foreign) = self.language(text);
+        let (language, is_foreign) = language::detect(text, &self.classifier.words);
         let request = Request::read(text, language, context.now);
         let (comparison, _) = self.compare(&request, is_foreign, context);
         let score = |tool: usize| Scored {
@@ -491,11 +438,10 @@ impl Planner {
         };
         let is_plain =
             arguments.unexplained().next().is_none() && (call.is_ordered || info.read_only);
-        let sure_from = if is_plain || profile.has_many_examples() || by_meaning {
-            SURE
-        } else {
-            SURE_DESPITE_WORDS
-        };
+        // Any statement could be kept as a note, so its own words explain nothing.
+        let keeps_all = !info.read_only && Self::takes_all(&call);
+        let is_known = (is_plain || profile.has_many_examples() || by_meaning) && !keeps_all;
+        let sure_from = if is_known { SURE } else { SURE_DESPITE_WORDS };
         let is_possible = (*role != Role::Outright || call.is_ordered && call.confidence >= SURE)
             && !arguments.is_denied();
         // Without the user's approval, such a tool runs only by its own name.
@@ -510,7 +456,7 @@ impl Planner {
 
     /// What one clause is for.
     pub(crate) fn read(&self, text: &str, context: &Context<'_>) -> Reading {
-        let (language, is_foreign) = self.language(text);
+        let (language, is_foreign) = language::detect(text, &self.classifier.words);
         let request = Request::read(text, language, context.now);
         let compared = self.compare(&request, is_foreign, context);
         let (comparison, by_meaning) = (&compared.0, compared.0.evidence() == Evidence::Meaning);
@@ -586,7 +532,7 @@ impl Planner {
     /// What the requests that resemble `text` most would take.
     #[must_use]
     pub fn need(&self, text: &str, context: &Context<'_>) -> Need {
-        let (language, is_foreign) = self.language(text);
+        let (language, is_foreign) = language::detect(text, &self.classifier.words);
         let request = Request::without_mentions(text, language, context.now);
         let (comparison, _) = self.compare(&request, is_foreign, context);
         match comparison.evidence() {

@@ -6,7 +6,7 @@ use pagi_readers::{Language, Typed};
 use serde_json::{Value, json};
 
 use super::{
-    Arguments, runs,
+    Arguments, ENOUGH_ANNOTATED, runs,
     typed::{is_inexact, is_value_of, number_value, places_of},
 };
 use crate::{
@@ -263,7 +263,10 @@ impl Arguments<'_> {
                 _ => is_doubtful = true,
             }
         }
-        self.is_doubtful |= is_doubtful;
+        // A handful of examples cannot teach which of several parameters a word belongs to.
+        let is_untrained =
+            profile.annotated.len() < ENOUGH_ANNOTATED && profile.parameters.len() > 1;
+        self.is_doubtful |= is_doubtful || is_untrained && !found.is_empty();
         for (parameter, value, pieces) in found {
             for tokens in pieces {
                 self.tagged += tokens.len();
