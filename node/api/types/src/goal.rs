@@ -339,7 +339,7 @@ pub enum Source {
     Twin,
 }
 
-/// The members of a built-in tool's result by which it speaks to the user. Other members may stand beside them.
+/// The members of a built-in tool's result by which it speaks to the user. The result may have further members.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ToolReply {
     /// The answer, or the question.

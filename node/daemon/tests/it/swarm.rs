@@ -178,7 +178,7 @@ async fn twins_are_known_to_others(nodes: &[Node]) {
 
 async fn followers_teach_all(nodes: &[Node], mo: usize) {
     let all: Vec<&Node> = nodes.iter().collect();
-    // A goal on one node teaches all of them; another then needs fewer calls.
+    // A goal on one node teaches all of them; another then follows the case.
     let (worker, other) = ((mo + 1) % 3, (mo + 2) % 3);
     let (done, _) = learn(&nodes[worker], HEALTH, &all).await;
     let again = nodes[other].ask(&nodes[other].twin().await, HEALTH).await;

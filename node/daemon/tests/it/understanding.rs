@@ -60,7 +60,10 @@ async fn nothing_is_changed_unasked(step: usize) {
         let asked = node.ask(&twin, goal).await;
         for call in tool_calls(&asked) {
             let tool = call["name"].as_str().unwrap();
-            assert!(reading.contains(tool), "{goal}: {call}");
+            // An order for later only makes a schedule, and a call that waits for approval has not run.
+            let is_deferred = tool == "schedule_goal"
+                || asked["status"] == "waiting" && call["status"] == "refused";
+            assert!(reading.contains(tool) || is_deferred, "{goal}: {call}");
         }
     }
 }

@@ -33,7 +33,7 @@ pub struct Material<'a> {
     pub bullets: Vec<(String, String)>,
     /// Weigh memories by this emotion.
     pub emotion: Option<&'a EmotionRecord>,
-    /// Who the twin is and what day it is; empty where a model is told that separately.
+    /// Who the twin is and what day it is; empty where a model gets that separately.
     pub situation: &'a str,
     /// The context is for a model, which receives the goal and the tools separately.
     pub for_model: bool,
