@@ -360,7 +360,9 @@ impl Planner {
             missing: arguments.missing(),
             confidence,
             request: text.trim().to_owned(),
-            is_ordered: arguments.frame().all(is_plain) && (is_named || has_examples),
+            is_ordered: arguments.frame().all(is_plain)
+                && (is_named || has_examples)
+                && !arguments.may_hold_condition,
             limit: arguments.limit.clone(),
             time: arguments.time.as_ref().map(|when| said_back(profile, when)),
             has_hour: arguments.time.as_ref().is_some_and(|when| when.has_hour),

@@ -50,6 +50,8 @@ pub(crate) struct Arguments<'a> {
     pub(crate) limit: Option<Limit>,
     /// Number of tokens that the tagger took.
     pub(crate) tagged: usize,
+    /// A text without quotation marks or a colon holds a time or a denial, which may be a condition of the call.
+    pub(crate) may_hold_condition: bool,
     /// The mean probability of its labels; 1 if it did not run.
     pub(crate) tagger_confidence: f32,
 }
@@ -68,6 +70,7 @@ impl<'a> Arguments<'a> {
             readings: None,
             limit: None,
             tagged: 0,
+            may_hold_condition: false,
             tagger_confidence: 1.0,
         }
     }
