@@ -74,7 +74,7 @@ pub async fn peers(args: PeersArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 /// The usage statistics that are shown next to the limits.
-const IN_USE: [&str; 26] = [
+const IN_USE: [&str; 25] = [
     "connections",
     "relayed",
     "refused_connections",
@@ -88,7 +88,6 @@ const IN_USE: [&str; 26] = [
     "gossip_limited",
     "publish_waiting",
     "publish_dropped",
-    "forward_dropped",
     "wants",
     "wants_cut",
     "blocks_in",

@@ -88,6 +88,8 @@ const PEER_EVENTS: usize = 1024;
 const RESOLVED: usize = 64;
 /// Gossip bytes that are not payload: signature, author, topic, framing.
 const GOSSIP_OVERHEAD: usize = 4 * 1024;
+/// Bytes that gossipsub may have read of the next packet, and counts against the size limit of this one.
+const GOSSIP_READ_AHEAD: usize = 8 * 1024;
 
 /// The protocols; all but bitswap are libp2p's own.
 #[derive(NetworkBehaviour)]

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use libp2p::{StreamProtocol, request_response};
 use tokio::time::Instant;
@@ -208,7 +207,6 @@ impl BytesCodec {
     }
 }
 
-#[async_trait]
 impl request_response::Codec for BytesCodec {
     type Protocol = StreamProtocol;
     type Request = Asked;

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hickory_resolver::TokioResolver;
+use hickory_resolver::proto::rr::{RData, Record};
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use pagi_macros::dyn_async;
@@ -52,20 +53,15 @@ impl Resolver for System {
     async fn texts(&self, name: &str) -> io::Result<Vec<String>> {
         let resolver = self
             .texts
-            .get_or_try_init(|| async {
-                let builder = TokioResolver::builder_tokio().map_err(io::Error::other)?;
-                Ok::<_, io::Error>(builder.build())
-            })
-            .await?;
+            .get_or_try_init(|| async { TokioResolver::builder_tokio()?.build() })
+            .await
+            .map_err(io::Error::other)?;
         let found = resolver.txt_lookup(name).await.map_err(io::Error::other)?;
-        let text = |record: &hickory_resolver::proto::rr::rdata::TXT| {
-            let parts = record
-                .txt_data()
-                .iter()
-                .flat_map(|part| part.iter().copied());
-            String::from_utf8(parts.collect()).ok()
+        let text = |record: &Record| match &record.data {
+            RData::TXT(text) => String::from_utf8(text.txt_data.concat()).ok(),
+            _ => None,
         };
-        Ok(found.iter().filter_map(text).collect())
+        Ok(found.answers().iter().filter_map(text).collect())
     }
 }
 

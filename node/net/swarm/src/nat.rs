@@ -389,11 +389,17 @@ impl NodeBehaviour {
 
     pub(crate) fn on_upnp(&mut self, event: upnp::Event) {
         self.nat.port_mapping = match event {
-            upnp::Event::NewExternalAddr(addr) => {
+            upnp::Event::NewExternalAddr {
+                external_addr: addr,
+                ..
+            } => {
                 tracing::info!(%addr, "the router forwards a port");
                 None
             }
-            upnp::Event::ExpiredExternalAddr(addr) => Some(format!("{addr} could not be renewed")),
+            upnp::Event::ExpiredExternalAddr {
+                external_addr: addr,
+                ..
+            } => Some(format!("{addr} could not be renewed")),
             upnp::Event::GatewayNotFound => Some("no router that forwards ports".into()),
             upnp::Event::NonRoutableGateway => Some("the router has no public address".into()),
         };

@@ -23,9 +23,8 @@ const WINDOW: usize = 4;
 pub(crate) const ANSWER_TIME: Duration = Duration::from_secs(3);
 /// How long a receiver that did not answer is exempt from pacing.
 const EXEMPT: Duration = Duration::from_secs(30);
-/// Slots in each peer's send queue: enough never to overflow at this pace, doubled because gossipsub splits
-/// the queue between own and forwarded messages. gossipsub allocates it for every connection, about 230
-/// bytes per slot, so a larger window would cost every node megabytes.
+/// Slots in each peer's send queue: enough never to overflow at this pace, doubled because own and forwarded
+/// messages share the queue.
 pub(crate) const SEND_QUEUE: usize = 4 * MARK_MESSAGES * WINDOW;
 
 /// The publisher's side.

@@ -28,10 +28,8 @@ pub struct SwarmStats {
     pub published: u64,
     /// Publishes that were retried because all send queues were full.
     pub publish_retries: u64,
-    /// Copies of our own messages that one peer's full or stale queue lost.
+    /// Copies of messages, own or forwarded, that one peer's full or stale queue lost.
     pub publish_dropped: u64,
-    /// Copies of other nodes' messages that one peer's full or stale queue lost.
-    pub forward_dropped: u64,
     /// Copies of gossip messages received, duplicates included.
     pub gossip_copies: u64,
     /// Gossip messages received, each content once.
@@ -131,7 +129,6 @@ counters!(
     published,
     publish_retries,
     publish_dropped,
-    forward_dropped,
     gossip_copies,
     received,
     accepted,

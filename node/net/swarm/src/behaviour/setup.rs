@@ -23,8 +23,8 @@ use libp2p::{
 use tokio::{sync::mpsc, time::MissedTickBehavior};
 
 use super::{
-    Ends, GOSSIP_OVERHEAD, MAX_QUESTIONS, MAX_REQUEST_TIME, Net, NodeBehaviour, PEER_EVENTS,
-    RESOLVED, Setup, TICK, TRANSFER_TIME, URGENT,
+    Ends, GOSSIP_OVERHEAD, GOSSIP_READ_AHEAD, MAX_QUESTIONS, MAX_REQUEST_TIME, Net, NodeBehaviour,
+    PEER_EVENTS, RESOLVED, Setup, TICK, TRANSFER_TIME, URGENT,
 };
 use crate::{
     admission::Admission,
@@ -207,7 +207,12 @@ impl Net {
             identify: identify::Behaviour::new(identify),
             ping: ping::Behaviour::new(ping),
             relay: relay
-                .map(|limits| relay::Behaviour::new(local, relay_config(limits)))
+                .map(|limits| {
+                    let mut relay = relay::Behaviour::new(local, relay_config(limits));
+                    // By default it would relay only once an external address is confirmed.
+                    relay.set_status(Some(relay::Status::Enable));
+                    relay
+                })
                 .into(),
             dcutr: reach
                 .relay_client
@@ -243,7 +248,7 @@ pub(super) fn gossip(
             .to_vec()
             .into()
         })
-        .max_transmit_size(limits.max_gossip_bytes + GOSSIP_OVERHEAD)
+        .max_transmit_size(limits.max_gossip_bytes + GOSSIP_OVERHEAD + GOSSIP_READ_AHEAD)
         .heartbeat_initial_delay(Duration::from_millis(100))
         .heartbeat_interval(Duration::from_secs(1))
         // Own messages go to every subscriber at once, mesh or not.
@@ -259,23 +264,21 @@ pub(super) fn gossip(
         // replays to it.
         .allow_self_origin(true)
         // Limits the validation work that one packet can cause.
-        .max_messages_per_rpc(Some(64))
+        .max_publish_messages(64)
         .history_length(10)
-        // gossipsub sends IDONTWANT to its whole mesh for every copy that arrives, duplicates too. For
-        // small messages that costs more than the copies it saves.
+        // For small messages, an IDONTWANT to the whole mesh costs more than the copies it saves.
         .idontwant_message_size_threshold(32 * 1024)
         .history_gossip(3)
         // Each message is announced three times, so a few peers each time are enough.
         .gossip_lazy(2)
         .gossip_factor(0.1)
         // All messages requested at once must fit into the responding peer's send queue.
-        .max_ihave_length(SEND_QUEUE / 4)
+        .max_control_messages_sent(SEND_QUEUE / 4)
         .duplicate_cache_time(Duration::from_secs(limits.duplicate_seconds.into()))
         .connection_handler_queue_len(SEND_QUEUE)
-        // Never expire a queued message: gossipsub does not free its queue slot, and a queue that has
-        // leaked its slots stays "full" forever. `pace.rs` keeps the queues short instead.
-        .publish_queue_duration(Duration::from_secs(3600))
-        .forward_queue_duration(Duration::from_secs(3600))
+        // The defaults of a few seconds would drop messages whenever a laptop is busy.
+        .publish_queue_duration(TRANSFER_TIME)
+        .forward_queue_duration(TRANSFER_TIME)
         .build()
         .map_err(io::Error::other)?;
     let author = gossipsub::MessageAuthenticity::Signed(keypair.clone());

@@ -56,10 +56,9 @@ impl NodeBehaviour {
                 peer_id,
                 failed_messages,
             } => {
-                let (own, others) = (failed_messages.publish, failed_messages.forward);
-                tracing::warn!(%peer_id, own, others, "send queue full: messages dropped");
-                self.counters.publish_dropped.add(own as u64);
-                self.counters.forward_dropped.add(others as u64);
+                let dropped = failed_messages.non_priority;
+                tracing::warn!(%peer_id, dropped, "send queue full: messages dropped");
+                self.counters.publish_dropped.add(dropped as u64);
             }
             _ => {}
         }

@@ -277,3 +277,37 @@ async fn who_comes_back_before_its_old_connection_is_gone_is_told_the_topics() {
     assert_eq!(sent.unwrap(), Published::Sent);
     assert_eq!(there.message().await.data, b"here again");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn messages_of_the_largest_size_arrive_one_right_after_the_other() {
+    const COUNT: u8 = 12;
+    let a = node(231, |_| ()).await;
+    let mut b = node_with(232, &a).await;
+    mesh(TOPIC, &[&a, &b], &[(0, 1)]).await;
+    let largest = |n| vec![n; 256 * 1024];
+    let published = (0..COUNT).map(|n| a.swarm.publish(TOPIC, largest(n)));
+    let receive = async {
+        for n in 0..COUNT {
+            let message = b.message().await;
+            assert!(message.data == largest(n), "message {n} is lost");
+            message.verdict.accept();
+        }
+    };
+    let (published, ()) = tokio::join!(futures::future::try_join_all(published), receive);
+    published.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn peers_with_secp256k1_and_ecdsa_keys_connect() {
+    use libp2p::identity::Keypair;
+    let a = node(233, |_| ()).await;
+    for key in [Keypair::generate_secp256k1(), Keypair::generate_ecdsa()] {
+        let loopback = [127, 0, 0, 1].into();
+        let other = Attacker::connect_as(key, &a.addr().await, loopback).await;
+        let mut other = other.unwrap();
+        other.open("/ipfs/bitswap/1.2.0").await.unwrap();
+        let peers = a.swarm.peers().await.unwrap();
+        let id = other.peer.to_string();
+        assert!(peers.iter().any(|peer| peer.peer_id == id), "{peers:?}");
+    }
+}

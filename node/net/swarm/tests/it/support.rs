@@ -123,12 +123,14 @@ pub async fn acquainted(a: &Node, b: &Node) {
     .await;
 }
 
-/// Subscribes the nodes and waits until each of the given pairs is in each other's mesh.
+/// Subscribes the nodes and waits until each of the given pairs is in each other's mesh and routing table.
 pub async fn mesh(topic: &str, nodes: &[&Node], pairs: &[(usize, usize)]) {
     for node in nodes {
         node.swarm.subscribe(topic).await.unwrap();
     }
     for (a, b) in pairs {
+        // A mesh can form before `identify` has answered, and only that fills the routing table.
+        acquainted(nodes[*a], nodes[*b]).await;
         until("a mesh", || async {
             let (ab, ba) = (
                 nodes[*a].peer(nodes[*b]).await,
