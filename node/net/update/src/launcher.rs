@@ -172,7 +172,9 @@ impl<'a> Launcher<'a> {
         if let Some(pending) = state.pending {
             let version = &pending.release.version;
             tracing::warn!("switching to version {version}");
-            let Err(Failure(stage, reason)) = self.switch(&pending, &current, probe).await else {
+            let mut probes = Probes::default();
+            let switched = self.switch(&pending, &current, probe, &mut probes).await;
+            let Err(Failure(stage, reason)) = switched else {
                 if self.folder.change(|state| state.confirm())? {
                     return Ok(Next::Wait);
                 }
@@ -182,11 +184,12 @@ impl<'a> Launcher<'a> {
             self.stop().await;
             tracing::error!("version {version} is rolled back: {reason}");
             // The user may have rolled the build back already.
-            self.folder.change(|state| {
-                if state.pending.is_some() {
-                    state.reject(version, stage, reason)
-                }
-            })?;
+            self.folder
+                .change(|state| match (&state.pending, probes.only_lacked_peer) {
+                    (None, _) => {}
+                    (Some(_), true) => state.reject_without_peer(version, reason),
+                    (Some(_), false) => state.reject(version, stage, reason),
+                })?;
         }
         Ok(
             if current == me || me.canonicalize().is_ok_and(|me| me == current) {
@@ -202,6 +205,7 @@ impl<'a> Launcher<'a> {
         pending: &Pending,
         old: &Path,
         probe: impl AsyncFn() -> Health,
+        probes: &mut Probes,
     ) -> Result<(), Failure> {
         let unhealthy = |reason| Failure(UpdateStage::Health, reason);
         if pending.starts > MAX_STARTS {
@@ -239,7 +243,7 @@ impl<'a> Launcher<'a> {
                 Ok(status) => format!("it ended soon after its start ({status})"),
                 Err(error) => error.to_string(),
             })),
-            healthy = becomes_healthy(probe, needed) => healthy,
+            healthy = becomes_healthy(probe, needed, probes) => healthy,
         }
     }
 
@@ -272,6 +276,8 @@ impl<'a> Launcher<'a> {
 struct Probes {
     best: Health,
     answers_since: Option<Instant>,
+    /// The time ran out on a build that answered and met no peer.
+    only_lacked_peer: bool,
 }
 
 impl Probes {
@@ -290,17 +296,22 @@ impl Probes {
     }
 }
 
-async fn becomes_healthy(probe: impl AsyncFn() -> Health, needed: Health) -> Result<(), Failure> {
-    let mut probes = Probes::default();
+async fn becomes_healthy(
+    probe: impl AsyncFn() -> Health,
+    needed: Health,
+    probes: &mut Probes,
+) -> Result<(), Failure> {
     let watch = async {
         while !probes.passes(probe().await, needed, Instant::now()) {
             sleep(PROBE_INTERVAL).await;
         }
     };
-    timeout(HEALTH_TIMEOUT, watch).await.map_err(|_| {
-        let lack = match (probes.best, needed) {
-            (Health::Alone, Health::Connected) => "found no peer",
-            _ => "did not answer steadily",
+    let watched = timeout(HEALTH_TIMEOUT, watch).await;
+    watched.map_err(|_| {
+        probes.only_lacked_peer = (probes.best, needed) == (Health::Alone, Health::Connected);
+        let lack = match probes.only_lacked_peer {
+            true => "found no peer",
+            false => "did not answer steadily",
         };
         Failure(
             UpdateStage::Health,

@@ -11,6 +11,8 @@ use crate::UpdateError;
 
 pub(crate) const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
 pub(crate) const MAX_PROGRAM_BYTES: u64 = 1 << 30;
+/// Maximum automatic trials of a release that meets no peer. The peers may have been off.
+const MAX_TRIALS_WITHOUT_PEER: u32 = 3;
 const MAX_RELEASES: usize = 32;
 const MAX_FIELD_BYTES: usize = 128;
 
@@ -74,6 +76,8 @@ pub struct State {
     pub(crate) previous: Option<Release>,
     pub(crate) pending: Option<Pending>,
     rejected: Option<RejectedUpdate>,
+    /// Trials in a row in which the rejected release ran well and only met no peer.
+    trials_without_peer: u32,
 }
 
 impl State {
@@ -131,10 +135,22 @@ impl State {
     pub(crate) fn is_due(&self) -> bool {
         self.policy.auto
             && self.available().is_some_and(|release| {
-                self.rejected
-                    .as_ref()
-                    .is_none_or(|rejected| is_newer(&release.version, &rejected.version))
+                self.rejected.as_ref().is_none_or(|rejected| {
+                    is_newer(&release.version, &rejected.version)
+                        || (1..MAX_TRIALS_WITHOUT_PEER).contains(&self.trials_without_peer)
+                })
             })
+    }
+
+    /// Whether the available release met no peer when it was tried, so that another trial must wait for one.
+    pub(crate) fn needs_peer(&self) -> bool {
+        let tried = |release: &Release| self.is_rejected(&release.version);
+        self.trials_without_peer > 0 && self.available().is_some_and(tried)
+    }
+
+    fn is_rejected(&self, version: &str) -> bool {
+        let rejected = self.rejected.as_ref();
+        rejected.is_some_and(|rejected| rejected.version == version)
     }
 
     /// A program that was installed by hand replaces the updates that are not newer.
@@ -158,11 +174,23 @@ impl State {
 
     pub(crate) fn reject(&mut self, version: &str, stage: UpdateStage, reason: String) {
         self.pending = None;
+        self.trials_without_peer = 0;
         self.rejected = Some(RejectedUpdate {
             version: version.to_owned(),
             stage,
             reason,
         });
+    }
+
+    /// Rejects a release whose only fault was that it met no peer.
+    pub(crate) fn reject_without_peer(&mut self, version: &str, reason: String) {
+        let earlier = if self.is_rejected(version) {
+            self.trials_without_peer
+        } else {
+            0
+        };
+        self.reject(version, UpdateStage::Health, reason);
+        self.trials_without_peer = earlier.saturating_add(1);
     }
 
     /// Drops the pending build, or else goes back to the previous one, and from there to the installed program.
@@ -324,5 +352,24 @@ mod tests {
             });
             assert_eq!((state.version(), &state.previous), (runs, &None));
         }
+    }
+
+    #[test]
+    fn a_release_that_only_met_no_peer_is_tried_again_a_few_times() {
+        let mut state = after(&[]);
+        hear(&mut state, PUBLISHER, release("1.0.0"));
+        for trial in 1..=MAX_TRIALS_WITHOUT_PEER {
+            assert!(state.is_due(), "trial {trial}");
+            assert_eq!(state.needs_peer(), trial > 1);
+            state.reject_without_peer("1.0.0", String::new());
+        }
+        assert!(!state.is_due());
+
+        hear(&mut state, PUBLISHER, release("1.0.1"));
+        assert!(state.is_due() && !state.needs_peer());
+        state.reject_without_peer("1.0.1", String::new());
+        assert!(state.is_due());
+        state.reject("1.0.1", UpdateStage::Health, String::new());
+        assert!(!state.is_due(), "any other fault is final");
     }
 }

@@ -29,6 +29,8 @@ use crate::{
 };
 
 const FIRST_RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// How often a release that waits for a peer looks for one.
+const PEER_INTERVAL: Duration = Duration::from_secs(15);
 const MAX_RETRY_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// What updates need from the swarm.
@@ -119,7 +121,9 @@ impl Updater {
                 pause = FIRST_RETRY_INTERVAL;
                 continue;
             }
-            if state.pending.is_none()
+            if state.needs_peer() && !self.peers.any().await {
+                pause = PEER_INTERVAL;
+            } else if state.pending.is_none()
                 && let Err(error) = self.apply().await
             {
                 tracing::warn!(%error, "an update was not applied");
