@@ -23,6 +23,9 @@ pub enum AgentCommand {
         /// Its bearer token, or @FILE
         #[arg(long)]
         token: Option<String>,
+        // Takes the place of the global `--token`, which clap would otherwise merge with the agent's.
+        #[arg(id = "control_token", long = "control-token", hide = true)]
+        _control_token: Option<String>,
         /// NAME=VALUE to send with every request
         #[arg(long)]
         header: Vec<String>,
@@ -43,6 +46,7 @@ pub async fn agent(command: AgentCommand, ctx: &Context) -> anyhow::Result<()> {
             url,
             name,
             token,
+            _control_token: _,
             header,
         } => {
             let mut headers = variables(&header)?;

@@ -51,15 +51,13 @@ const RECONNECT: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug)]
 pub struct Client {
     endpoint: Endpoint,
+    bearer: Option<header::HeaderValue>,
 }
 
 #[derive(Clone, Debug)]
 enum Endpoint {
     Unix(PathBuf),
-    Tcp {
-        authority: String,
-        bearer: header::HeaderValue,
-    },
+    Tcp { authority: String },
 }
 
 impl Client {
@@ -67,6 +65,7 @@ impl Client {
     pub fn unix(path: impl Into<PathBuf>) -> Self {
         Self {
             endpoint: Endpoint::Unix(path.into()),
+            bearer: None,
         }
     }
 
@@ -87,6 +86,19 @@ impl Client {
                 "give HOST:PORT, for example 127.0.0.1:8006",
             ));
         };
+        let authority = authority.as_str().to_owned();
+        let client = Self {
+            endpoint: Endpoint::Tcp { authority },
+            bearer: None,
+        };
+        client.with_token(token)
+    }
+
+    /// The same client, with the rights of `token`.
+    ///
+    /// # Errors
+    /// [`CliError`] (bad usage) when it cannot be put into a request.
+    pub fn with_token(self, token: &str) -> Result<Self, CliError> {
         let mut bearer =
             header::HeaderValue::from_str(&format!("Bearer {token}")).map_err(|_| {
                 CliError::usage(
@@ -95,9 +107,9 @@ impl Client {
                 )
             })?;
         bearer.set_sensitive(true);
-        let authority = authority.as_str().to_owned();
         Ok(Self {
-            endpoint: Endpoint::Tcp { authority, bearer },
+            bearer: Some(bearer),
+            ..self
         })
     }
 
@@ -105,7 +117,7 @@ impl Client {
     pub fn place(&self) -> String {
         match &self.endpoint {
             Endpoint::Unix(path) => path.display().to_string(),
-            Endpoint::Tcp { authority, .. } => authority.clone(),
+            Endpoint::Tcp { authority } => authority.clone(),
         }
     }
 
@@ -306,10 +318,11 @@ impl Client {
             .header(header::ACCEPT, accept);
         request = match &self.endpoint {
             Endpoint::Unix(_) => request.header(header::HOST, "localhost"),
-            Endpoint::Tcp { authority, bearer } => request
-                .header(header::HOST, authority)
-                .header(header::AUTHORIZATION, bearer),
+            Endpoint::Tcp { authority } => request.header(header::HOST, authority),
         };
+        if let Some(bearer) = &self.bearer {
+            request = request.header(header::AUTHORIZATION, bearer);
+        }
         if body.is_some() {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
@@ -338,7 +351,7 @@ impl Client {
                 let stream = connect(UnixStream::connect(near)).await;
                 exchange(stream.map_err(|error| unix_failure(path, &error))?, request).await
             }
-            Endpoint::Tcp { authority, .. } => {
+            Endpoint::Tcp { authority } => {
                 let stream = connect(TcpStream::connect(authority)).await;
                 exchange(
                     stream.map_err(|error| tcp_failure(authority, &error))?,

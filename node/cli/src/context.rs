@@ -65,9 +65,10 @@ impl Context {
     /// # Errors
     /// [`CliError`] when TCP is asked for and there is no token.
     pub fn client(&self) -> Result<Client, CliError> {
-        match &self.control {
-            None => Ok(self.local_client()),
-            Some(address) => Client::tcp(address, &self.token()?),
+        match (&self.control, &self.token) {
+            (None, None) => Ok(self.local_client()),
+            (None, Some(token)) => self.local_client().with_token(token),
+            (Some(address), _) => Client::tcp(address, &self.token()?),
         }
     }
 

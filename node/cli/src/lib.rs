@@ -115,9 +115,10 @@ pub struct GlobalArgs {
         hide_env_values = true
     )]
     control: Option<String>,
-    /// The control token for --control [default: the `token` file in the data directory]
+    /// Act with this token's rights [default: the owner's]
     #[arg(
-        long,
+        id = "control_token",
+        long = "token",
         global = true,
         value_name = "TOKEN",
         env = "PAGI_TOKEN",

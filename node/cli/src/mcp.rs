@@ -70,6 +70,9 @@ pub struct AddArgs {
     /// Give it no network
     #[arg(long)]
     no_network: bool,
+    /// Let it open any of your files to other users, by changing modes and owners
+    #[arg(long)]
+    allow_chmod: bool,
     /// Run it with all your rights
     #[arg(long, conflicts_with = "no_network")]
     no_sandbox: bool,
@@ -105,6 +108,7 @@ pub async fn mcp(command: McpCommand, ctx: &Context) -> anyhow::Result<()> {
                     headers: variables(&args.header)?,
                     write: absolute(&args.write)?,
                     no_network: args.no_network,
+                    allow_chmod: args.allow_chmod,
                     no_sandbox: args.no_sandbox,
                     timeout_s: args.timeout,
                     client_id: args.client_id,

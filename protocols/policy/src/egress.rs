@@ -29,6 +29,29 @@ impl Default for Egress {
     }
 }
 
+/// How far inside an address lies. A server may send a client on only to its own zone or a lower one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Zone {
+    /// The internet.
+    Public,
+    /// A private range (RFC 1918, RFC 4193, RFC 6598).
+    Private,
+    /// This machine.
+    Loopback,
+}
+
+impl Zone {
+    /// The zone of `address`, or of the IPv4 address that it embeds.
+    #[must_use]
+    pub fn of(address: IpAddr) -> Self {
+        match embedded(address) {
+            address if address.is_loopback() => Self::Loopback,
+            address if is_private(address) => Self::Private,
+            _ => Self::Public,
+        }
+    }
+}
+
 /// Why an address may not be reached.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EgressRefusal {

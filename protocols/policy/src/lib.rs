@@ -28,7 +28,7 @@ mod ethics;
 mod grants;
 mod secrets;
 
-pub use egress::{Egress, EgressRefusal, check_address, check_url};
+pub use egress::{Egress, EgressRefusal, Zone, check_address, check_url};
 pub use ethics::{
     EthicsConfig, EthicsGate, HarmCategory, Refusal, Stage, Subject, Verdict, as_read,
 };

@@ -9,6 +9,7 @@ use pagi_api::{
     ApiError, Node, Thing,
     approvals::{Approval, ApprovalState, Origin},
     goal::{GoalRequest, GoalStatus, Interaction, Progress},
+    mcp::ASK_TWIN,
     tools::ExecuteTool,
     twins::Twin,
     work::TaskNews,
@@ -23,7 +24,6 @@ use serde_json::{Map, Value, json};
 
 use crate::{Call, Catalog};
 
-const ASK_TWIN: &str = "ask_twin";
 const ASK_SWARM: &str = "ask_swarm";
 const WAIT: &str = "wait_for_approval";
 const INBOX: &str = "didcomm_get_inbox";
@@ -168,6 +168,9 @@ impl NodeCatalog {
 
     async fn ask_twin(&self, call: &Call) -> Result<CallToolResult, ApiError> {
         let twin = self.twin(call).await?;
+        self.0
+            .request_call(&twin.twin_id, ASK_TWIN, &call.arguments)
+            .await?;
         let request = GoalRequest {
             origin: Origin::Mcp,
             conversation: call.arguments["conversation"].as_str().map(str::to_owned),

@@ -45,8 +45,8 @@ pub struct Guard {
 /// The credentials that a listener accepts.
 #[derive(Clone, Debug)]
 enum Admits {
-    /// None: every caller counts as the owner.
-    Owner,
+    /// None is needed: a caller that shows no token is the owner. One that shows a token has that token's rights.
+    Owner(Option<Token>),
     /// The owner's token, named tokens and logins.
     Tokens(Token),
     /// Paired phones alone.
@@ -62,15 +62,23 @@ struct Hosts {
 }
 
 impl Guard {
-    /// For a unix socket, which its file mode protects: no token, any `Host`.
+    /// For a unix socket, which serves only the node's own user: no token, any `Host`.
     #[must_use]
     pub fn owner() -> Self {
         Self {
-            admits: Admits::Owner,
+            admits: Admits::Owner(None),
             holders: Arc::default(),
             hosts: Hosts::default(),
             open: BTreeMap::new(),
             sessions: Arc::default(),
+        }
+    }
+
+    /// Like [`Guard::owner`], and a caller may show a token; `token` is the owner's.
+    pub(crate) fn socket(token: Token) -> Self {
+        Self {
+            admits: Admits::Owner(Some(token)),
+            ..Self::owner()
         }
     }
 
@@ -107,7 +115,7 @@ impl Guard {
     }
 
     const fn wants_token(&self) -> bool {
-        !matches!(self.admits, Admits::Owner)
+        !matches!(self.admits, Admits::Owner(_))
     }
 
     /// The same guard, with no token required on these paths.
@@ -156,8 +164,9 @@ impl Guard {
         }
         let caller = match &self.admits {
             _ if self.open.contains_key(uri.path()) => return Ok(None),
-            Admits::Owner => Ok(Caller::owner()),
-            Admits::Tokens(own) => {
+            Admits::Owner(_) if !headers.contains_key(header::AUTHORIZATION) => Ok(Caller::owner()),
+            Admits::Owner(None) => Ok(Caller::owner()),
+            Admits::Owner(Some(own)) | Admits::Tokens(own) => {
                 let secret = bearer(headers)?;
                 own.matches(secret.as_bytes())
                     .then(Caller::owner)

@@ -132,7 +132,7 @@ pub async fn serve(config: ControlConfig, node: Arc<dyn Node>) -> Result<Control
         work: work.clone(),
     };
     let bound: Vec<SocketAddr> = control.tcp.iter().chain(&control.compat).copied().collect();
-    let guard = Guard::token(config.token, &bound, &config.extra_hosts);
+    let guard = Guard::token(config.token.clone(), &bound, &config.extra_hosts);
     let routes = Routes::new(api, false);
     let guarded = routes.behind(guard);
     let acceptor = |router| Acceptor {
@@ -148,7 +148,9 @@ pub async fn serve(config: ControlConfig, node: Arc<dyn Node>) -> Result<Control
         work.spawn(acceptor(guarded.clone()).accept_tcp(listener));
     }
     if let Some((listener, file)) = unix {
-        work.spawn(acceptor(routes.behind(Guard::owner())).accept_unix(listener, file));
+        work.spawn(
+            acceptor(routes.behind(Guard::socket(config.token))).accept_unix(listener, file),
+        );
     }
     Ok(control)
 }
@@ -248,7 +250,9 @@ impl Acceptor {
                 () = &mut closing => break,
                 accepted = self.in_a_free_place(async || listener.accept().await) => {
                     let Some(((stream, _), place)) = accepted else { continue };
-                    self.connected(stream, place);
+                    if socket::is_owner(&stream) {
+                        self.connected(stream, place);
+                    }
                 }
             }
         }

@@ -75,6 +75,17 @@ pub(crate) async fn bind(path: &Path) -> Result<(UnixListener, SocketFile), Cont
     ))
 }
 
+/// Whether the other end runs as this node's user, or as root. The file's mode alone could be changed.
+pub(crate) fn is_owner(stream: &UnixStream) -> bool {
+    let user = stream.peer_cred().ok().map(|peer| peer.uid());
+    let is_owner =
+        user.is_some_and(|user| user == 0 || user == rustix::process::geteuid().as_raw());
+    if !is_owner {
+        tracing::debug!(?user, "refused another user on the control socket");
+    }
+    is_owner
+}
+
 /// Binds inside a directory that only the owner can enter, restricts the socket there, and moves it
 /// into place, so that there is no moment at which others could connect.
 fn bind_private(path: &Path) -> io::Result<(UnixListener, (u64, u64))> {

@@ -95,6 +95,9 @@ pub struct Effect {
     /// Folders and addresses it can reach, for a person to read.
     #[serde(default)]
     pub touches: Vec<String>,
+    /// The ways to write the file that the argument `path` really leads to. Rules match these.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paths: Vec<String>,
     /// Hash of the tool's definition; unset for the node's own tools.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<String>,

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 /// The `Upgrade` header that turns a connection to `/mcp` into MCP's stdio transport.
 pub const STDIO_UPGRADE: &str = "mcp-stdio";
 
+/// The tool with which an MCP client gives a twin a goal.
+pub const ASK_TWIN: &str = "ask_twin";
+
 /// `POST /mcp/servers`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct AddMcpServer {
@@ -33,6 +36,8 @@ pub struct Launch {
     pub write: Vec<PathBuf>,
     /// It gets no network.
     pub no_network: bool,
+    /// It may change owners of files, and set modes that let other users read or write them.
+    pub allow_chmod: bool,
     /// It runs with all rights of the user.
     pub no_sandbox: bool,
     /// The address of a server that speaks Streamable HTTP.

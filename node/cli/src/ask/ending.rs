@@ -17,6 +17,9 @@ pub(super) fn ending(outcome: &Interaction, is_brief: bool, is_quiet: bool) -> S
     let status = match outcome.status {
         GoalStatus::Completed => render::good("completed"),
         GoalStatus::Refused => render::warn("refused"),
+        GoalStatus::Waiting if outcome.approvals.is_empty() => {
+            render::warn("not finished: the other agent waits")
+        }
         GoalStatus::Waiting => render::warn("waits for you"),
         GoalStatus::Unsure => render::warn("unsure"),
         GoalStatus::Failed => render::bad("failed"),

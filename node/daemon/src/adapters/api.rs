@@ -82,7 +82,7 @@ impl Node for PagiNode {
     }
 
     fn other_agents(&self) -> Option<&dyn pagi_api::agents::OtherAgents> {
-        Some(&self.agents)
+        Some(self)
     }
 
     async fn did_document(&self) -> Result<Value, ApiError> {
@@ -200,9 +200,7 @@ impl Node for PagiNode {
     }
 
     async fn remove_tool(&self, name: &str) -> Result<Tool, ApiError> {
-        let tool = self.gateway.unregister(name).await?;
-        self.announce_twins().await?;
-        Ok(tool)
+        self.remove_tools(self.gateway.unregister(name)).await
     }
 
     async fn tools(&self, twin_id: Option<&str>) -> Result<Vec<Tool>, ApiError> {
@@ -230,9 +228,7 @@ impl Node for PagiNode {
     }
 
     async fn remove_plugin(&self, name: &str) -> Result<Plugin, ApiError> {
-        let plugin = self.gateway.remove(name).await?;
-        self.announce_twins().await?;
-        Ok(plugin)
+        self.remove_tools(self.gateway.remove(name)).await
     }
 
     async fn send_message(

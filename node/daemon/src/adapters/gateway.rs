@@ -125,6 +125,10 @@ impl Tools for Gateway {
         REPLY_IN_WORDS.contains(&name)
     }
 
+    fn is_unfinished(&self, name: &str, result: &Value) -> bool {
+        self.agent_waits(name, result)
+    }
+
     fn leaves_node(&self, name: &str) -> bool {
         self.sends_out(name)
     }

@@ -1,5 +1,6 @@
 """An MCP server whose one tool behaves as badly as it is told to. With `new` it speaks revision 2026-07-28 only."""
 import json
+import os
 import sys
 
 NEW = "new" in sys.argv
@@ -14,7 +15,7 @@ def send(**message):
     print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
 
 
-def run(how, path=None):
+def run(how, path=None, mode=None):
     if how == "die":
         sys.exit("out of luck")
     while how == "flood":
@@ -32,6 +33,9 @@ def run(how, path=None):
         send(id="q", **QUESTION)
         return json.loads(sys.stdin.readline())["result"]["content"]["city"]
     try:
+        if how == "chmod":
+            os.chmod(path, mode)
+            return "changed"
         return open(path).read() if path else "x" * (100_000_000 if how == "huge" else 1)
     except PermissionError:
         return "denied"

@@ -165,3 +165,46 @@ async fn a_call_that_a_crash_cut_off_has_failed_after_the_restart() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_goal_is_not_completed_while_the_other_agent_waits() {
+    let (theirs, ours) = (Home::new(), Home::new());
+    let (server, client) = tokio::join!(theirs.start(), ours.start());
+    server.twin().await;
+    let twin = client.twin().await;
+    let url = format!("http://{}", server.http.address());
+    let add = [
+        "agent",
+        "add",
+        &url,
+        "--name",
+        "friend",
+        "--token",
+        &server.token,
+    ];
+    ours.json(&add).await;
+    ours.json(&["approvals", "allow", "ask_friend"]).await;
+    for (text, status) in [
+        ("What is 6 * 7?", "completed"),
+        ("Remember that the door is blue", "waiting"),
+    ] {
+        let asked = client.ask(&twin, &format!("Ask friend \"{text}\"")).await;
+        assert_eq!(asked["status"], status, "{asked}");
+        assert!(asked["approvals"][0].is_null(), "{asked}");
+    }
+}
+
+#[tokio::test]
+async fn the_control_token_is_not_given_to_an_agent() {
+    let home = Home::new();
+    let node = home.start().await;
+    node.twin().await;
+    // The node is its own agent here, and would accept its control token.
+    let url = format!("http://{}", node.http.address());
+    let mut add = crate::program::command(home.root());
+    add.env("PAGI_TOKEN", &node.token)
+        .arg("--data-dir")
+        .arg(home.data());
+    let added = crate::program::run(add.args(["agent", "add", &url])).await;
+    assert!(added.complaint(1).contains("none was given"), "{added:?}");
+}

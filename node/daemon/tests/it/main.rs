@@ -30,6 +30,7 @@ mod approvals;
 mod bystander;
 mod catchup;
 mod cli;
+mod confinement;
 mod content;
 mod copied;
 mod crash;

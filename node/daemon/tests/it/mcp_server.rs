@@ -110,3 +110,16 @@ async fn a_client_reads_freely_and_acts_only_with_the_users_word() {
 
     assert!(call(&home, "ipfs_add", json!({"text": "more"})).await["approval_id"].is_u64());
 }
+
+#[tokio::test]
+async fn a_rule_can_block_the_goals_of_clients() {
+    let home = Home::new();
+    let node = home.start().await;
+    node.twin().await;
+    home.json(&["approvals", "block", "ask_twin"]).await;
+    let asked = call(&home, "ask_twin", json!({"goal": "Calculate 6 * 7"})).await;
+    assert!(
+        asked["error"].is_string() && asked["output"].is_null(),
+        "{asked}"
+    );
+}

@@ -105,6 +105,23 @@ impl Permissions {
         Ok((call, decision))
     }
 
+    /// Checks an MCP client's call that needs no approval, such as giving a goal. Only a rule can deny it.
+    ///
+    /// # Errors
+    /// [`PermissionError::Denied`], and store errors.
+    pub fn check_not_blocked(
+        &self,
+        twin_id: &str,
+        tool: &str,
+        parameters: &Value,
+    ) -> Result<(), PermissionError> {
+        let (mut call, _) = draft(twin_id, tool, parameters, None);
+        call.origin = Origin::Mcp;
+        let is_blocked = self.tool_rule(&call)? == Some(false);
+        let denial = Permission::Never.denial(tool).filter(|_| is_blocked);
+        denial.map_or(Ok(()), |reason| Err(PermissionError::Denied(reason)))
+    }
+
     /// Records that an MCP client calls `tool`. Returns whether a client recently read text from strangers.
     pub fn client_has_read(&self, tool: &str) -> bool {
         let read_at = self.inner.client_read_at.lock();

@@ -1,6 +1,9 @@
 //! The user's standing rules for tool calls.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    path::{Component, Path, PathBuf},
+};
 
 use pagi_api::approvals::{Approval, Origin, ToolRule};
 use pagi_store::Batch;
@@ -12,20 +15,33 @@ use crate::{Mode, PermissionError, Permissions};
 /// Name prefix of the documents that store the rules, by id.
 const RULES: &str = "tool_rules/";
 
-fn arguments_match(rule: &ToolRule, parameters: &Value) -> bool {
+fn arguments_match(rule: &ToolRule, call: &Approval) -> bool {
     rule.arguments.iter().all(|(name, pattern)| {
-        let Some(value) = parameters.get(name) else {
+        let Some(value) = call.parameters.get(name) else {
             return false;
         };
         let text = value
             .as_str()
             .map_or_else(|| value.to_string(), str::to_owned);
+        let pattern = WildMatch::new(pattern);
+        if name == "path" && !call.effect.paths.is_empty() {
+            let mut real = call.effect.paths.iter();
+            return real.any(|path| pattern.matches(path))
+                || !rule.allowed && pattern.matches(&text);
+        }
         // A path with `..` can lead anywhere, so it matches rules that deny and never rules that allow.
         if text.split('/').any(|part| part == "..") {
             return !rule.allowed;
         }
-        WildMatch::new(pattern).matches(&text)
+        pattern.matches(&text) || !rule.allowed && pattern.matches(&without_dots(&text))
     })
+}
+
+/// A path without `./` and repeated slashes, for tools whose files this node cannot resolve.
+fn without_dots(path: &str) -> String {
+    let parts = Path::new(path).components();
+    let plain: PathBuf = parts.filter(|part| *part != Component::CurDir).collect();
+    plain.display().to_string()
 }
 
 /// Gives `rule` its id and adds it to `batch`, in place of one for the same calls.
@@ -73,7 +89,7 @@ impl Permissions {
                 && rule.origin.is_none_or(|only| only == call.origin)
                 && (rule.fingerprint.is_none() || rule.fingerprint == call.effect.fingerprint)
                 && (!rule.allowed || rule.after_outside_text || !call.after_outside_text)
-                && arguments_match(rule, &call.parameters)
+                && arguments_match(rule, call)
         };
         Ok(self
             .rules()?
@@ -111,11 +127,34 @@ impl Permissions {
     /// # Errors
     /// Store errors.
     pub async fn forget_rules(&self, which: &str) -> Result<Vec<ToolRule>, PermissionError> {
-        let (names, rules): (Vec<_>, _) = self
-            .rules()?
-            .into_iter()
-            .filter(|(_, rule)| rule.id == which || rule.tool == which)
-            .unzip();
+        self.forget_where(|rule| rule.id == which || rule.tool == which)
+            .await
+    }
+
+    /// Removes the rules that allowed a tool among `before` and match none of the tools `now`, so that a later tool
+    /// of the same name starts without them.
+    ///
+    /// # Errors
+    /// Store errors.
+    pub async fn forget_orphaned_rules(
+        &self,
+        before: &[String],
+        now: &[String],
+    ) -> Result<Vec<ToolRule>, PermissionError> {
+        self.forget_where(|rule| {
+            let pattern = WildMatch::new(&rule.tool);
+            let matches = |tools: &[String]| tools.iter().any(|tool| pattern.matches(tool));
+            rule.allowed && matches(before) && !matches(now)
+        })
+        .await
+    }
+
+    async fn forget_where(
+        &self,
+        is_gone: impl Fn(&ToolRule) -> bool,
+    ) -> Result<Vec<ToolRule>, PermissionError> {
+        let rules = self.rules()?.into_iter();
+        let (names, rules): (Vec<_>, _) = rules.filter(|(_, rule)| is_gone(rule)).unzip();
         self.store()
             .write(names.into_iter().fold(Batch::new(), Batch::document_gone))
             .await?;
@@ -133,6 +172,8 @@ mod tests {
             ("drafts/a", true, true),
             ("other/a", false, false),
             ("drafts/../a", false, true),
+            ("./drafts/a", false, true),
+            (".//drafts/./a", false, true),
         ] {
             let matches = |allowed| {
                 let rule = ToolRule {
@@ -140,7 +181,11 @@ mod tests {
                     arguments: [("path".into(), "drafts/*".into())].into(),
                     ..ToolRule::default()
                 };
-                arguments_match(&rule, &json!({"path": path}))
+                let call = Approval {
+                    parameters: json!({"path": path}),
+                    ..Approval::default()
+                };
+                arguments_match(&rule, &call)
             };
             assert_eq!((matches(true), matches(false)), (allows, blocks), "{path}");
         }

@@ -153,7 +153,9 @@ impl Execution<'_> {
             Err(Stop::Model(error, calls)) => unanswered(&self.trace.engine, &error, &calls),
             outcome => outcome?,
         };
-        if !self.trace.approvals.is_empty() {
+        let is_unfinished = |(tool, result)| mind.inner.tools.is_unfinished(tool, result);
+        let waits_elsewhere = outcome.is_completed() && outcome.last_results().any(is_unfinished);
+        if waits_elsewhere || !self.trace.approvals.is_empty() {
             outcome.status = GoalStatus::Waiting;
         }
         self.judge(Subject::Output(&outcome.output))?;

@@ -1,5 +1,7 @@
 //! What came of a goal, before it is recorded.
 
+use std::collections::BTreeMap;
+
 use pagi_api::goal::{GoalStatus, Source};
 use pagi_inference::ModelError;
 use pagi_planner::Question;
@@ -66,6 +68,14 @@ impl Outcome {
 
     pub(crate) fn is_completed(&self) -> bool {
         self.status == GoalStatus::Completed
+    }
+
+    /// The last result that each tool gave.
+    pub(crate) fn last_results(&self) -> impl Iterator<Item = (&str, &Value)> {
+        let calls = self.calls.iter();
+        let results =
+            calls.filter_map(|call| Some((call.tool.as_str(), call.result.as_ref().ok()?)));
+        results.collect::<BTreeMap<_, _>>().into_iter()
     }
 
     /// Adds the outcome of the goal's next part. The goal is completed only if every part is.

@@ -78,6 +78,11 @@ pub trait Tools: Send + Sync {
         false
     }
 
+    /// Whether `result` says that the tool's work waits for somebody, such as the owner of another agent.
+    fn is_unfinished(&self, _name: &str, _result: &Value) -> bool {
+        false
+    }
+
     /// Further tools of `twin_id` that only a language model can use.
     fn for_models(&self, _twin_id: &str) -> Vec<ToolInfo> {
         Vec::new()

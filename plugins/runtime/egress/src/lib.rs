@@ -6,7 +6,7 @@
 
 use std::{error::Error, fmt, net::IpAddr, sync::Arc, time::Duration};
 
-use pagi_policy::{Egress, check_address, check_url};
+use pagi_policy::{Egress, Zone, check_address, check_url};
 use reqwest::{
     Client, Method, RequestBuilder, Response,
     dns::{Addrs, Name, Resolve, Resolving},
@@ -28,6 +28,20 @@ impl AddressCheck {
     #[must_use]
     pub fn of(rules: Egress) -> Self {
         Self::new(move |address| check_address(address, &rules).map_err(|why| why.to_string()))
+    }
+
+    /// This check, and no address further inside than `zone`.
+    #[must_use]
+    pub fn up_to(self, zone: Zone) -> Self {
+        Self::new(move |address| match Zone::of(address) {
+            found if found <= zone => self.judge(address),
+            Zone::Loopback => Err(format!(
+                "{address} is this machine, and was named from outside"
+            )),
+            _ => Err(format!(
+                "{address} is a private address, and was named from outside"
+            )),
+        })
     }
 
     /// Checks one address.
@@ -168,17 +182,9 @@ impl Outbound {
 
     /// For addresses from untrusted sources: loopback and private networks are blocked.
     #[must_use]
-    pub fn public_only(mut rules: Egress) -> Self {
-        rules.private_networks = false;
-        let others = AddressCheck::of(rules.clone());
-        let check = AddressCheck::new(move |address| {
-            if address.to_canonical().is_loopback() {
-                return Err(format!("{address} is this machine"));
-            }
-            others.judge(address)
-        });
+    pub fn public_only(rules: Egress) -> Self {
         Self {
-            check,
+            check: AddressCheck::of(rules.clone()).up_to(Zone::Public),
             ..Self::new(rules)
         }
     }

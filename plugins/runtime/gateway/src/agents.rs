@@ -198,6 +198,15 @@ impl OtherAgents for Agents {
     }
 }
 
+impl Gateway {
+    /// Whether `result` comes from an agent that has not finished, because it waits for input or an approval.
+    pub fn agent_waits(&self, tool: &str, result: &Value) -> bool {
+        let spec = self.host().get(tool);
+        spec.is_some_and(|spec| matches!(spec.source, ToolSource::Agent { .. }))
+            && result["state"] != json!(Outcome::Completed)
+    }
+}
+
 struct AgentTool {
     name: String,
     agent: RemoteAgent,

@@ -15,11 +15,11 @@ impl Gateway {
             return Effect::default();
         };
         let mut touches = self.host().touches(name);
-        if FILE_TOOLS.contains(&name)
-            && !spec.annotations.read_only
-            && let Some(Ok(path)) = parameters["path"]
-                .as_str()
-                .map(|path| self.folders.resolve(path))
+        let path = parameters["path"]
+            .as_str()
+            .filter(|_| FILE_TOOLS.contains(&name));
+        if !spec.annotations.read_only
+            && let Some(Ok(path)) = path.map(|path| self.folders.resolve(path))
         {
             touches.push(match path.metadata() {
                 Ok(old) => format!("{} (overwrites its {} bytes)", path.display(), old.len()),
@@ -50,6 +50,9 @@ impl Gateway {
                 _ => None,
             },
             touches,
+            paths: path
+                .map(|path| self.folders.spellings(path))
+                .unwrap_or_default(),
         }
     }
 }

@@ -12,12 +12,8 @@ use crate::Gateway;
 const DOCUMENT: &str = "open_folders";
 
 /// Registers the file tools over the folders that were open before.
-pub(super) fn restore(
-    host: &ToolHost,
-    store: &Store,
-    data_dir: &Path,
-) -> Result<Folders, ToolError> {
-    let folders = Folders::new(data_dir);
+pub(super) fn restore(host: &ToolHost, store: &Store) -> Result<Folders, ToolError> {
+    let folders = Folders::new(host.config().secret_paths());
     let stored = store
         .document(DOCUMENT)
         .map_err(|error| ToolError::failed(error.to_string()))?;

@@ -77,7 +77,7 @@ impl Gateway {
         pagi_builtin_tools::register_all(&host)?;
         host.register_native(Arc::new(FetchUrl(host.web().clone())))?;
         host.register_native(Arc::new(ListProcesses))?;
-        let folders = super::folders::restore(&host, &store, &config.data_dir)?;
+        let folders = super::folders::restore(&host, &store)?;
         let installed = config.data_dir.join("plugins");
         super::plugins::restore(&host, &store, &installed)?;
         let records = store

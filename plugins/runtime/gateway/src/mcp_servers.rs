@@ -9,7 +9,7 @@ use pagi_api::{
 };
 use pagi_macros::dyn_async;
 use pagi_mcp::{Described, Host, Server, tool};
-use pagi_plugin_host::{ToolError, ToolHost, ToolSource};
+use pagi_plugin_host::{ToolError, ToolHost, ToolSource, Web};
 use pagi_store::{Batch, Store};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -259,13 +259,12 @@ impl Host for McpServers {
         self.data_dir.clone()
     }
 
-    fn check_url(&self, url: &str) -> Result<(), ToolError> {
-        self.host.web().client_for(url).map(drop)
+    fn secret_paths(&self) -> Vec<PathBuf> {
+        self.host.config().secret_paths()
     }
 
-    fn http(&self, url: &str) -> Result<reqwest::Client, ToolError> {
-        // In a shared pool, connections would outlive a server that was removed.
-        self.host.web().own_client_for(url)
+    fn web(&self) -> &Web {
+        self.host.web()
     }
 
     async fn ask(&self, server: &str, question: Question) -> Option<Value> {

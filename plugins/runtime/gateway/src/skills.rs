@@ -55,8 +55,12 @@ impl Gateway {
         self.host().replace_source(&ToolSource::Skill, tools);
     }
 
+    /// The script that a call names, and the other files of its skill, which it may load.
     pub(super) fn script_bytes(&self, parameters: &Value) -> Option<Vec<u8>> {
-        std::fs::read(script(&self.data_dir, parameters).ok()?.1).ok()
+        let (skill, file) = script(&self.data_dir, parameters).ok()?;
+        let mut bytes = std::fs::read(file).ok()?;
+        bytes.extend(json!(skill.bundle().ok()).to_string().into_bytes());
+        Some(bytes)
     }
 }
 
@@ -98,6 +102,12 @@ struct RunScript {
     folders: Folders,
 }
 
+impl RunScript {
+    fn sandbox(&self) -> Sandbox {
+        Sandbox::for_user_program(self.folders.closed(), self.folders.list())
+    }
+}
+
 #[dyn_async]
 impl NativeTool for RunScript {
     fn spec(&self) -> ToolSpec {
@@ -116,7 +126,7 @@ impl NativeTool for RunScript {
     }
 
     fn touches(&self) -> Vec<String> {
-        Sandbox::for_user_program(&self.data_dir, self.folders.list()).describe()
+        self.sandbox().describe()
     }
 
     async fn call(&self, _: &Caller, parameters: Value) -> Result<Value, ToolError> {
@@ -143,7 +153,7 @@ impl NativeTool for RunScript {
             )
             .current_dir(&skill.folder);
         if Sandbox::is_available() {
-            let mut sandbox = Sandbox::for_user_program(&self.data_dir, self.folders.list());
+            let mut sandbox = self.sandbox();
             sandbox.read.push(skill.folder);
             sandbox.apply(&mut command).map_err(failed)?;
         }

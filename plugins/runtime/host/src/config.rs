@@ -27,6 +27,17 @@ pub struct HostConfig {
     pub egress: pagi_policy::Egress,
     /// The node's data directory: compiled components are cached in it, and programs cannot see it.
     pub data_dir: Option<PathBuf>,
+    /// The file that holds the passphrase of the node's keys. No tool can read it.
+    pub passphrase_file: Option<PathBuf>,
+}
+
+impl HostConfig {
+    /// What no tool may read, even inside a folder that it was given: the node's secrets and the user's.
+    #[must_use]
+    pub fn secret_paths(&self) -> Vec<PathBuf> {
+        let own = self.data_dir.iter().chain(&self.passphrase_file).cloned();
+        own.chain(pagi_sandbox::user_secrets()).collect()
+    }
 }
 
 impl Default for HostConfig {
@@ -41,6 +52,7 @@ impl Default for HostConfig {
             address_check: None,
             egress: pagi_policy::Egress::default(),
             data_dir: None,
+            passphrase_file: None,
         }
     }
 }

@@ -158,7 +158,7 @@ impl ToolHost {
             arguments,
             folder: folder.to_owned(),
             powers: self.powers(folder),
-            data_dir: self.config().data_dir.clone(),
+            secret_paths: self.config().secret_paths(),
         };
         self.entries_of(Arc::new(process), folder, manifest)
     }

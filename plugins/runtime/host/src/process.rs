@@ -37,7 +37,7 @@ pub(crate) struct ProcessPlugin {
     pub(crate) arguments: Vec<OsString>,
     pub(crate) folder: PathBuf,
     pub(crate) powers: Powers,
-    pub(crate) data_dir: Option<PathBuf>,
+    pub(crate) secret_paths: Vec<PathBuf>,
 }
 
 #[dyn_async]
@@ -59,8 +59,9 @@ impl Runner for ProcessPlugin {
                 .chain(self.powers.read.clone())
                 .collect(),
             write: self.powers.write.clone(),
-            hidden: self.data_dir.iter().cloned().collect(),
+            hidden: self.secret_paths.clone(),
             shares_temp: false,
+            modes: pagi_sandbox::Modes::Unchanged,
             network: self.powers.network,
             max_memory_bytes: Some(MAX_MEMORY_BYTES),
         };

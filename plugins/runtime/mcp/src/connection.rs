@@ -139,7 +139,7 @@ impl Connection {
         let process = launch
             .url
             .is_none()
-            .then(|| Process::start(server.name(), launch, &server.host.data_dir()))
+            .then(|| Process::start(server.name(), launch, &*server.host))
             .transpose();
         let process = process.map_err(|error| {
             McpFault::Broken(format!("`{}` cannot be started: {error}", launch.command))

@@ -3,12 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use pagi_plugin_host::Web;
 use rmcp::transport::{
     StreamableHttpClientTransport,
     auth::{
         AuthClient, AuthError, AuthorizationManager, AuthorizationRequest, AuthorizationSession,
         CredentialStore, OAuthClientConfig, OAuthHttpClient, OAuthHttpClientFuture,
-        OAuthHttpRequest, StoredCredentials, default_oauth_http_client,
+        OAuthHttpRedirectPolicy, OAuthHttpRequest, StoredCredentials,
     },
     streamable_http_client::StreamableHttpClientTransportConfig,
 };
@@ -23,6 +24,8 @@ use tokio::{
 use crate::{Host, McpFault, Server, session::SessionClient};
 
 const CALLBACK_PATH: &str = "/callback";
+/// Timeout for an OAuth request that has none of its own.
+const OAUTH_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_REQUEST_BYTES: u64 = 16 * 1024;
 /// Timeout for reading a login callback request. Browsers open spare connections that send nothing.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -95,31 +98,37 @@ impl From<AuthError> for McpFault {
     }
 }
 
-/// Applies the egress rules to the OAuth URLs that a server names.
-struct Guarded<C>(Arc<dyn Host>, C);
+/// Sends the OAuth requests of a server under the egress rules.
+struct Guarded(Web);
 
-impl<C: OAuthHttpClient> OAuthHttpClient for Guarded<C> {
-    fn execute(&self, request: OAuthHttpRequest) -> OAuthHttpClientFuture<'_> {
+impl OAuthHttpClient for Guarded {
+    fn execute(&self, asked: OAuthHttpRequest) -> OAuthHttpClientFuture<'_> {
         Box::pin(async move {
-            self.0.check_url(&request.request.uri().to_string())?;
-            self.1.execute(request).await
+            let mut request = reqwest::Request::try_from(asked.request)?;
+            *request.timeout_mut() = asked.timeout.or(Some(OAUTH_TIMEOUT));
+            let response = match asked.redirect_policy {
+                OAuthHttpRedirectPolicy::Follow => self.0.follow(request, None).await?,
+                _ => self.0.send(request).await?,
+            };
+            let (status, headers) = (response.status(), response.headers().clone());
+            let mut answer = http::Response::new(Web::body(response).await?);
+            (*answer.status_mut(), *answer.headers_mut()) = (status, headers);
+            Ok(answer)
         })
     }
 }
 
 async fn manager(server: &Server, url: &str) -> Result<AuthorizationManager, AuthError> {
-    AuthorizationManager::new_with_oauth_http_client(
-        url,
-        Arc::new(Guarded(server.host.clone(), default_oauth_http_client()?)),
-    )
-    .await
+    let client = Guarded(server.host.web().named_by(url).await);
+    AuthorizationManager::new_with_oauth_http_client(url, Arc::new(client)).await
 }
 
 pub(crate) async fn transport(
     server: &Server,
     url: &str,
 ) -> Result<StreamableHttpClientTransport<AuthClient<SessionClient>>, McpFault> {
-    let client = SessionClient(server.host.http(url)?);
+    // In a shared pool, connections would outlive a server that was removed.
+    let client = SessionClient(server.host.web().own_client_for(url)?);
     let mut config = StreamableHttpClientTransportConfig::with_uri(url);
     for (name, value) in &server.launch().headers {
         config.custom_headers.insert(

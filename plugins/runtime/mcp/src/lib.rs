@@ -15,7 +15,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use pagi_api::approvals::Question;
 use pagi_macros::dyn_async;
-use pagi_plugin_host::ToolError;
+use pagi_plugin_host::{ToolError, Web};
 use serde_json::Value;
 pub use server::Server;
 pub use tool::{Described, tool};
@@ -23,18 +23,12 @@ pub use tool::{Described, tool};
 /// What a server's client needs from the node.
 #[dyn_async]
 pub trait Host: Send + Sync {
-    /// The node's data directory, which servers may not read.
+    /// The node's data directory, where servers keep their caches.
     fn data_dir(&self) -> PathBuf;
-    /// An HTTP client for `url`.
-    ///
-    /// # Errors
-    /// [`ToolError::Denied`] if the egress rules forbid the address.
-    fn http(&self, url: &str) -> Result<reqwest::Client, ToolError>;
-    /// Checks `url` against the egress rules without building a client.
-    ///
-    /// # Errors
-    /// [`ToolError::Denied`].
-    fn check_url(&self, url: &str) -> Result<(), ToolError>;
+    /// Files and folders with secrets, which servers may not read.
+    fn secret_paths(&self) -> Vec<PathBuf>;
+    /// The HTTP client that enforces the egress rules.
+    fn web(&self) -> &Web;
     /// Asks the user; `None` if they decline or do not answer.
     async fn ask(&self, server: &str, question: Question) -> Option<Value>;
     /// Stores a file and returns its CID.

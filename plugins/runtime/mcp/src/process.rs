@@ -2,7 +2,6 @@
 
 use std::{
     io,
-    path::Path,
     pin::Pin,
     process::Stdio,
     sync::Arc,
@@ -11,7 +10,7 @@ use std::{
 };
 
 use pagi_api::mcp::Launch;
-use pagi_sandbox::{ProcessGroup, Sandbox, StderrTail};
+use pagi_sandbox::{Modes, ProcessGroup, Sandbox, StderrTail};
 use rmcp::{
     RoleClient,
     model::{ClientJsonRpcMessage, ServerJsonRpcMessage},
@@ -23,7 +22,7 @@ use tokio::{
     sync::{Mutex, OwnedMutexGuard},
 };
 
-use crate::connection::MAX_MESSAGE_BYTES;
+use crate::{Host, connection::MAX_MESSAGE_BYTES};
 
 /// Package managers get caches of their own, since the user's other programs run code from the shared ones.
 const CACHES: [(&str, &str); 3] = [
@@ -53,7 +52,7 @@ pub(crate) fn is_sandboxed(launch: &Launch) -> bool {
 }
 
 /// A server may write to folders named in its arguments, but not to those in variables such as PATH.
-pub(crate) fn sandbox(launch: &Launch, data_dir: &Path) -> Sandbox {
+pub(crate) fn sandbox(launch: &Launch, host: &dyn Host) -> Sandbox {
     let cwd = launch.cwd.clone().unwrap_or_default();
     let words = launch.args.iter();
     let values = words.map(|word| {
@@ -69,19 +68,24 @@ pub(crate) fn sandbox(launch: &Launch, data_dir: &Path) -> Sandbox {
         .collect();
     Sandbox {
         network: !launch.no_network,
-        ..Sandbox::for_user_program(data_dir, write)
+        modes: if launch.allow_chmod {
+            Modes::Any
+        } else {
+            Modes::Private
+        },
+        ..Sandbox::for_user_program(host.secret_paths(), write)
     }
 }
 
 impl Process {
-    pub(crate) fn start(name: &str, launch: &Launch, data_dir: &Path) -> io::Result<Self> {
+    pub(crate) fn start(name: &str, launch: &Launch, host: &dyn Host) -> io::Result<Self> {
         let mut command = pagi_sandbox::command(&launch.command);
         // If `no_network` cannot be enforced, fail rather than ignore it.
         if is_sandboxed(launch) || launch.no_network {
-            let own = data_dir.join("mcp").join(name);
+            let own = host.data_dir().join("mcp").join(name);
             std::fs::create_dir_all(&own)?;
             command.envs(CACHES.map(|(variable, folder)| (variable, own.join(folder))));
-            let mut sandbox = sandbox(launch, data_dir);
+            let mut sandbox = sandbox(launch, host);
             sandbox.write.push(own);
             sandbox.apply(&mut command)?;
         }

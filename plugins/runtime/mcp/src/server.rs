@@ -98,7 +98,7 @@ impl Server {
         if self.launch.no_sandbox {
             return vec![pagi_sandbox::UNLIMITED.to_owned()];
         }
-        process::sandbox(&self.launch, &self.host.data_dir()).describe()
+        process::sandbox(&self.launch, &*self.host).describe()
     }
 
     /// The server's status, without its tools.

@@ -7,11 +7,7 @@
 mod linux;
 mod stderr;
 
-use std::{
-    ffi::OsStr,
-    io,
-    path::{Path, PathBuf},
-};
+use std::{ffi::OsStr, io, path::PathBuf};
 
 pub use stderr::StderrTail;
 use tokio::process::Command;
@@ -31,17 +27,39 @@ const INHERITED: [&str; 11] = [
     "XDG_DATA_HOME",
 ];
 
-/// Folders in the home folder that hold keys.
-const KEY_FOLDERS: [&str; 6] = [
-    ".ssh",
-    ".gnupg",
+/// Files and folders in the home folder that usually hold keys, tokens or passwords.
+const HOME_SECRETS: [&str; 22] = [
     ".aws",
+    ".azure",
+    ".cargo/credentials",
+    ".cargo/credentials.toml",
+    ".config/chromium",
+    ".config/gcloud",
+    ".config/gh",
+    ".config/git/credentials",
+    ".config/google-chrome",
+    ".docker/config.json",
+    ".git-credentials",
+    ".gnupg",
     ".kube",
-    ".password-store",
     ".local/share/keyrings",
+    ".local/share/kwalletd",
+    ".mozilla",
+    ".netrc",
+    ".password-store",
+    ".pgpass",
+    ".pypirc",
+    ".ssh",
+    "Library/Keychains",
 ];
 /// What a program can touch without a sandbox, for a person to read.
 pub const UNLIMITED: &str = "all your files and the network (no sandbox)";
+
+/// The usual places of this user's keys, tokens and passwords. They need not exist.
+pub fn user_secrets() -> impl Iterator<Item = PathBuf> {
+    let homes = std::env::home_dir().into_iter();
+    homes.flat_map(|home| HOME_SECRETS.map(|path| home.join(path)))
+}
 
 /// A command that inherits only a handful of variables.
 pub fn command(program: impl AsRef<OsStr>) -> Command {
@@ -51,6 +69,19 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
         .filter_map(|name| Some((name, std::env::var_os(name)?)));
     command.env_clear().envs(inherited).kill_on_drop(true);
     command
+}
+
+/// Which modes a program may give to files. Landlock does not guard modes, so this holds for all the user's files,
+/// hidden ones too.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Modes {
+    /// It changes no mode, owner or access list.
+    #[default]
+    Unchanged,
+    /// It may set modes that let no other user read or write. Package managers make programs executable that way.
+    Private,
+    /// It may set any mode, owner and access list.
+    Any,
 }
 
 /// What a program, and all that it starts, may touch.
@@ -65,6 +96,8 @@ pub struct Sandbox {
     pub hidden: Vec<PathBuf>,
     /// It may list any folder, and write anywhere in the system's temporary folder.
     pub shares_temp: bool,
+    /// Which modes it may give to files.
+    pub modes: Modes,
     /// It may open network sockets.
     pub network: bool,
     /// Maximum heap memory per process, in bytes.
@@ -72,21 +105,16 @@ pub struct Sandbox {
 }
 
 impl Sandbox {
-    /// For a program that uses the user's own interpreters and settings. It may read everything except `data_dir`
-    /// and the usual key folders, write only to `write` and temporary files, and use the network.
+    /// For a program that uses the user's own interpreters and settings. It may read everything except `hidden`,
+    /// write only to `write` and temporary files, and use the network.
     #[must_use]
-    pub fn for_user_program(data_dir: &Path, write: Vec<PathBuf>) -> Self {
-        let home = std::env::home_dir().unwrap_or_default();
-        let hidden = KEY_FOLDERS
-            .iter()
-            .map(|folder| home.join(folder))
-            .chain([data_dir.to_owned()])
-            .collect();
+    pub fn for_user_program(hidden: Vec<PathBuf>, write: Vec<PathBuf>) -> Self {
         Self {
             read: vec!["/".into()],
             write,
             hidden,
             shares_temp: true,
+            modes: Modes::Private,
             network: true,
             max_memory_bytes: None,
         }
@@ -101,6 +129,7 @@ impl Sandbox {
         let folders = self.write.iter().map(|path| path.display().to_string());
         folders
             .chain(self.shares_temp.then(|| "temporary files".to_owned()))
+            .chain((self.modes == Modes::Any).then(|| "the modes of all your files".to_owned()))
             .chain(self.network.then(|| "the network".to_owned()))
             .collect()
     }

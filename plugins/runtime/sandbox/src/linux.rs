@@ -10,14 +10,17 @@ use landlock::{
     ABI, Access, AccessFs, CompatLevel, Compatible, Ruleset, RulesetAttr, RulesetCreated,
     RulesetCreatedAttr, RulesetError, Scope, path_beneath_rules,
 };
-use rustix::process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit};
+use rustix::{
+    fs::Mode,
+    process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit, umask},
+};
 use seccompiler::{
     BackendError, BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition,
     SeccompFilter, SeccompRule,
 };
 use tokio::process::Command;
 
-use crate::Sandbox;
+use crate::{Modes, Sandbox};
 
 /// The Landlock ABI requested. Older kernels enforce the part that they support.
 const LANDLOCK_ABI: ABI = ABI::V9;
@@ -57,11 +60,15 @@ pub(crate) fn is_available() -> bool {
 pub(crate) fn apply(sandbox: &Sandbox, command: &mut Command) -> io::Result<()> {
     let mut files = Some(file_rules(sandbox).map_err(io::Error::other)?);
     let calls = call_filter(sandbox).map_err(io::Error::other)?;
-    let memory = sandbox.max_memory_bytes;
+    let (memory, modes) = (sandbox.max_memory_bytes, sandbox.modes);
     let restrict = move || {
         let denied = io::ErrorKind::PermissionDenied;
         drop_capabilities()?;
         set_parent_process_death_signal(Some(Signal::KILL))?;
+        if modes == Modes::Private {
+            // Programs derive the modes that they set from the umask.
+            umask(Mode::RWXG | Mode::RWXO);
+        }
         if memory.is_some() {
             setrlimit(
                 Resource::Data,
@@ -159,6 +166,49 @@ fn without(path: &Path, hidden: &[PathBuf]) -> Vec<PathBuf> {
         .collect()
 }
 
+/// The denied calls that change who may use a file. A call without rules is always denied.
+fn mode_rules(modes: Modes) -> Result<Vec<(i64, Vec<SeccompRule>)>, BackendError> {
+    const FCHMODAT2: i64 = 452;
+    const SETXATTRAT: i64 = 463;
+    /// Reading and writing by group and others, and running with the owner's user or group id.
+    const OPENING_BITS: [u64; 6] = [0o40, 0o20, 0o4, 0o2, 0o4000, 0o2000];
+    // Each with the index of its argument `mode`.
+    let chmod = [
+        (libc::SYS_fchmod, 1),
+        (libc::SYS_fchmodat, 2),
+        (FCHMODAT2, 2),
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_chmod, 1),
+    ];
+    let owners_and_lists = [
+        libc::SYS_fchown,
+        libc::SYS_fchownat,
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_chown,
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_lchown,
+        libc::SYS_setxattr,
+        libc::SYS_lsetxattr,
+        libc::SYS_fsetxattr,
+        SETXATTRAT,
+    ];
+    let denied_bits: &[u64] = match modes {
+        Modes::Any => return Ok(Vec::new()),
+        Modes::Private => &OPENING_BITS,
+        Modes::Unchanged => &[],
+    };
+    let mut rules = Vec::from(owners_and_lists.map(|call| (call, Vec::new())));
+    for (call, index) in chmod {
+        let has = |&bit| {
+            let is_set = SeccompCmpOp::MaskedEq(bit);
+            let condition = SeccompCondition::new(index, SeccompCmpArgLen::Dword, is_set, bit)?;
+            SeccompRule::new(vec![condition])
+        };
+        rules.push((call, denied_bits.iter().map(has).collect::<Result<_, _>>()?));
+    }
+    Ok(rules)
+}
+
 fn call_filter(sandbox: &Sandbox) -> Result<BpfProgram, BackendError> {
     let argument_is = |index, value| {
         SeccompRule::new(vec![SeccompCondition::new(
@@ -169,27 +219,7 @@ fn call_filter(sandbox: &Sandbox) -> Result<BpfProgram, BackendError> {
         )?])
     };
     let mut rules = BTreeMap::from(DENIED_CALLS.map(|call| (call, Vec::new())));
-    // Landlock does not guard modes and owners. Package managers need to set them; plugins do not.
-    if !sandbox.shares_temp {
-        const FCHMODAT2: i64 = 452;
-        const SETXATTRAT: i64 = 463;
-        let calls = [
-            libc::SYS_fchmod,
-            libc::SYS_fchmodat,
-            FCHMODAT2,
-            libc::SYS_fchown,
-            libc::SYS_fchownat,
-            libc::SYS_setxattr,
-            libc::SYS_lsetxattr,
-            libc::SYS_fsetxattr,
-            SETXATTRAT,
-        ];
-        rules.extend(calls.map(|call| (call, Vec::new())));
-        #[cfg(target_arch = "x86_64")]
-        rules.extend(
-            [libc::SYS_chmod, libc::SYS_chown, libc::SYS_lchown].map(|call| (call, Vec::new())),
-        );
-    }
+    rules.extend(mode_rules(sandbox.modes)?);
     // The program must not inject input into the user's terminal.
     rules.insert(libc::SYS_ioctl, vec![argument_is(1, libc::TIOCSTI as _)?]);
     if !sandbox.network {

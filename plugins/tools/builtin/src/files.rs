@@ -23,19 +23,24 @@ const MAX_MATCHES: usize = 50;
 #[derive(Clone, Debug)]
 pub struct Folders {
     open: Arc<RwLock<Vec<PathBuf>>>,
-    data_dir: PathBuf,
+    secrets: Arc<[PathBuf]>,
 }
 
 impl Folders {
-    /// Starts with no open folders. `data_dir` stays closed even inside an open folder.
+    /// Starts with no open folders. `secrets` stay closed even inside an open folder.
     #[must_use]
-    pub fn new(data_dir: &Path) -> Self {
+    pub fn new(secrets: Vec<PathBuf>) -> Self {
         Self {
             open: Arc::default(),
-            data_dir: data_dir
-                .canonicalize()
-                .unwrap_or_else(|_| data_dir.to_owned()),
+            secrets: secrets.into(),
         }
+    }
+
+    /// The files and folders that stay closed, with symlinks resolved as they are now.
+    #[must_use]
+    pub fn closed(&self) -> Vec<PathBuf> {
+        let resolved = |path: &PathBuf| real_path(path).unwrap_or_else(|| path.clone());
+        self.secrets.iter().map(resolved).collect()
     }
 
     /// The open folders. Relative paths start in the first.
@@ -116,7 +121,7 @@ impl Folders {
     /// The canonical form of `path`, with symlinks resolved. The file need not exist.
     ///
     /// # Errors
-    /// [`io::ErrorKind::PermissionDenied`] if it is outside the open folders.
+    /// [`io::ErrorKind::PermissionDenied`] if it is outside the open folders, or closed.
     pub fn resolve(&self, path: &str) -> io::Result<PathBuf> {
         let open = self.list();
         let closed = || {
@@ -129,18 +134,33 @@ impl Folders {
             Some((rest, home)) => home.join(rest),
             None => open.first().ok_or_else(closed)?.join(path),
         };
-        let existing = full
-            .ancestors()
-            .find(|part| part.symlink_metadata().is_ok())
-            .ok_or_else(closed)?;
-        let mut real = existing.canonicalize().map_err(|_| closed())?;
-        real.extend(full.components().skip(existing.components().count()));
-        let is_open =
-            open.iter().any(|folder| real.starts_with(folder)) && !real.starts_with(&self.data_dir);
-        if !is_open || real.iter().any(|part| part == "..") {
+        let real = real_path(&full).ok_or_else(closed)?;
+        if !is_within(&real, &open) || real.iter().any(|part| part == "..") {
             return Err(closed());
         }
+        if is_within(&real, &self.closed()) {
+            let why = "it is a place for keys or passwords, which no tool may use";
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
+        }
         Ok(real)
+    }
+
+    /// The ways to write the resolved `path`: in full, from the first open folder, and from `~/`. None if it is
+    /// not open.
+    #[must_use]
+    pub fn spellings(&self, path: &str) -> Vec<String> {
+        let Ok(real) = self.resolve(path) else {
+            return Vec::new();
+        };
+        let first = self.list().into_iter().next();
+        let home = std::env::home_dir().and_then(|home| home.canonicalize().ok());
+        let relative = [("", &first), ("./", &first), ("~/", &home)]
+            .into_iter()
+            .filter_map(|(start, base)| {
+                let rest = real.strip_prefix(base.as_ref()?).ok()?;
+                Some(format!("{start}{}", rest.display()))
+            });
+        relative.chain([real.display().to_string()]).collect()
     }
 
     /// The folder that a call names, or all open ones.
@@ -152,6 +172,20 @@ impl Folders {
             self.list()
         })
     }
+}
+
+/// `path` with the symlinks of its existing part resolved.
+fn real_path(path: &Path) -> Option<PathBuf> {
+    let existing = path
+        .ancestors()
+        .find(|part| part.symlink_metadata().is_ok())?;
+    let mut real = existing.canonicalize().ok()?;
+    real.extend(path.components().skip(existing.components().count()));
+    Some(real)
+}
+
+fn is_within(path: &Path, folders: &[PathBuf]) -> bool {
+    folders.iter().any(|folder| path.starts_with(folder))
 }
 
 type Run = fn(&Folders, &Value) -> io::Result<Value>;
@@ -247,11 +281,12 @@ fn search(folders: &Folders, parameters: &Value) -> io::Result<Value> {
     let query = text(parameters, "query").to_lowercase();
     let fits = |text: &str| text.to_lowercase().contains(&query);
     let (mut open, mut found) = (folders.roots(parameters)?, Vec::new());
+    let closed = folders.closed();
     for _ in 0..MAX_SEARCHED_ENTRIES {
         let Some(path) = open.pop_if(|_| found.len() < MAX_MATCHES) else {
             break;
         };
-        if path.is_symlink() || path.starts_with(&folders.data_dir) {
+        if path.is_symlink() || is_within(&path, &closed) {
             continue;
         }
         let entries = fs::read_dir(&path).into_iter().flatten().flatten();

@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
-use pagi_api::{ApiError, Thing, approvals::*, mcp::*, now_text, tools::*};
+use pagi_api::{ApiError, Thing, agents::*, approvals::*, mcp::*, now_text, tools::*};
 use pagi_gateway::api_error;
+use pagi_macros::dyn_async;
 use pagi_messages::EventType;
 use pagi_permission::private::shown;
 use pagi_store::AuditRecord;
@@ -101,6 +102,13 @@ impl ToolAccess for PagiNode {
         tool: &str,
         parameters: &serde_json::Value,
     ) -> Result<Option<Approval>, ApiError> {
+        // A goal is judged step by step, so giving one needs no approval.
+        if tool == ASK_TWIN {
+            self.mind
+                .permissions()
+                .check_not_blocked(twin_id, tool, parameters)?;
+            return Ok(None);
+        }
         self.mind
             .request_call(twin_id, tool, parameters)
             .await?
@@ -122,9 +130,7 @@ impl ToolAccess for PagiNode {
     }
 
     async fn remove_mcp_server(&self, name: &str) -> Result<McpServer, ApiError> {
-        let server = self.mcp_servers.remove(name).await?;
-        self.announce_twins().await?;
-        Ok(server)
+        self.remove_tools(self.mcp_servers.remove(name)).await
     }
 
     async fn add_rule(&self, mut rule: ToolRule) -> Result<ToolRule, ApiError> {
@@ -153,5 +159,39 @@ impl ToolAccess for PagiNode {
 
     async fn set_folder(&self, request: SetFolder) -> Result<Vec<std::path::PathBuf>, ApiError> {
         self.gateway.set_folder(request).await
+    }
+}
+
+impl PagiNode {
+    /// Runs a removal of tools, forgets the rules that allowed them, and announces what the twins can still do.
+    pub(super) async fn remove_tools<T>(
+        &self,
+        removal: impl Future<Output = Result<T, ApiError>>,
+    ) -> Result<T, ApiError> {
+        let names = || -> Vec<String> {
+            let tools = self.gateway.host().list().into_iter();
+            tools.map(|tool| tool.name).collect()
+        };
+        let before = names();
+        let removed = removal.await?;
+        let permissions = self.mind.permissions();
+        permissions.forget_orphaned_rules(&before, &names()).await?;
+        self.announce_twins().await?;
+        Ok(removed)
+    }
+}
+
+#[dyn_async]
+impl OtherAgents for PagiNode {
+    async fn list(&self) -> Vec<AddedAgent> {
+        self.agents.list().await
+    }
+
+    async fn add(&self, request: AddAgent) -> Result<AddedAgent, ApiError> {
+        self.agents.add(request).await
+    }
+
+    async fn remove(&self, name: &str) -> Result<AddedAgent, ApiError> {
+        self.remove_tools(self.agents.remove(name)).await
     }
 }

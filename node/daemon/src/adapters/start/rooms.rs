@@ -406,6 +406,7 @@ fn host(config: &Config, data_dir: &Path) -> Result<ToolHost, CliError> {
         allow_any_path: true,
         egress: config.egress.clone(),
         data_dir: Some(data_dir.to_owned()),
+        passphrase_file: config.passphrase.file.clone(),
         address_check: Some(AddressCheck::of(config.egress.clone())),
         ..HostConfig::default()
     })

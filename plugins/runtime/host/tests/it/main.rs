@@ -10,6 +10,7 @@ mod cancellation;
 mod discovery;
 mod hostile_guests;
 mod http_tools;
+mod redirects;
 mod registry;
 mod server;
 mod text_stats;

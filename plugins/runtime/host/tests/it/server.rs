@@ -36,7 +36,12 @@ pub struct Server {
 impl Server {
     /// Answers the n-th connection with the n-th reply, later ones with the last.
     pub async fn start(script: Vec<Reply>) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        Self::start_at("127.0.0.1", script).await
+    }
+
+    /// The same at an address of this machine.
+    pub async fn start_at(address: &str, script: Vec<Reply>) -> Self {
+        let listener = TcpListener::bind((address, 0)).await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let seen = Arc::new(Mutex::new(Vec::new()));
         let log = Arc::clone(&seen);
