@@ -27,6 +27,9 @@ import time
 
 class Node:
     def __init__(self, pagi, folder, bootstrap=None):
+        # The burst is far beyond the storage budget that a peer has by default.
+        pathlib.Path(folder).mkdir(exist_ok=True)
+        (pathlib.Path(folder) / "config.toml").write_text("[storage]\npeer_mib_per_hour = 4096\n")
         command = [pagi, "run", "--json", "--no-mdns", "--data-dir", str(folder)]
         command += ["--listen", "/ip4/127.0.0.1/tcp/0", "--control", "127.0.0.1:0"]
         if bootstrap:

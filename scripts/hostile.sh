@@ -10,9 +10,19 @@
 #
 #   scripts/hostile.sh [--each] [--seconds 60] [--honest 7] [--attackers 3] [--attacks spam,forged,…]
 #       [--spam 10000]
+#
+# With --node, whole nodes are attacked instead, with names, lessons and bytes, by a member and by strangers;
+# scripts/hostile_node.py says what must hold. PAGI names the program.
+#
+#   scripts/hostile.sh --node [--seconds 600] [--attacks names,lessons,bytes]
 set -euo pipefail
 cd "$(dirname "$0")/.."
 [ -n "${HOSTILE:-}" ] || cargo build --quiet --workspace --features pagi-swarm/examples --example hostile
+if [ "${1:-}" = --node ]; then
+    [ -n "${PAGI:-}" ] || cargo build --quiet --workspace --bin pagi
+    exec python3 scripts/hostile_node.py --pagi "${PAGI:-target/debug/pagi}" \
+        --hostile "${HOSTILE:-target/debug/examples/hostile}" "${@:2}"
+fi
 exec python3 - "${HOSTILE:-target/debug/examples/hostile}" "$@" <<'PY'
 import json, subprocess, sys
 

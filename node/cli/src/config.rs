@@ -2,6 +2,7 @@
 //! command line; the later wins.
 
 mod sections;
+mod storage;
 
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
@@ -18,6 +19,7 @@ pub use self::sections::{
     ActuatorSection, EthicsSection, Fallback, HiveSection, InferenceSection, MailboxSection,
     NetworkSection, NodeSection, PluginGrant, PluginsSection, Switch, ToolsSection, WorkSection,
 };
+pub use self::storage::StorageSection;
 
 /// Where the file is, below the data directory.
 pub const FILE: &str = "config.toml";
@@ -96,6 +98,15 @@ pub const TEMPLATE: &str = r#"# Settings of this pagi node. Every line shows a d
 # collect = true                                   # have letters kept while this node is away
 # keepers = []                                     # DIDs of the nodes to keep them; any that offers it
 
+[storage]
+# peer_mib_per_hour = 2                            # what one other node may make this one store; all together, twice that
+# token_mib_per_hour = 4                           # the same for one token
+# lessons_mib_per_hour = 4                         # the same for what one node adds to the playbook's history
+# reserve_mib = 256                                # disk space kept free for your own notes and goals
+# events_mib = 128                                 # beyond this size the oldest events are removed
+# events_days = 90                                 # and beyond this age
+# audit_mib = 64                                   # beyond this size the oldest audit records are removed
+
 [egress]
 # private_networks = true                          # http tools may reach private addresses
 "#;
@@ -148,6 +159,8 @@ pub struct Config {
     pub hive: HiveSection,
     /// Messages stored for other nodes' twins, and by other nodes for this node's twins.
     pub mailbox: MailboxSection,
+    /// What others may store here, and how much of the logs is kept.
+    pub storage: StorageSection,
     /// The destinations that HTTP tools may reach.
     pub egress: Egress,
     /// Where the passphrase of the keys comes from; not in the file.

@@ -3,6 +3,7 @@
 //! Each check ends in a [`Check`]. The checks of the data directory work without a node; the others
 //! are left out when the node does not answer.
 
+mod budgets;
 mod local;
 mod offline;
 mod remote;

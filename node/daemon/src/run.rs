@@ -9,7 +9,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use pagi_api::{ApiError, Node, membership::Membership, swarm::NodeInfo, twins::CreateTwin};
+use pagi_api::{
+    ApiError, Node,
+    disk::{Disk, MIB},
+    membership::Membership,
+    swarm::NodeInfo,
+    twins::CreateTwin,
+};
 use pagi_control::{Control, ControlConfig, ControlError, Token};
 use pagi_store::StoreError;
 use pagi_update::Launch;
@@ -21,7 +27,7 @@ use pagi_cli::{
 };
 
 use crate::{
-    adapters::Running,
+    adapters::{Running, upkeep},
     process::{self, StopSignals},
 };
 
@@ -33,9 +39,10 @@ const AT_ONCE: i32 = 130;
 
 /// Bytes that a node stopped by a full disk must be able to write before it restarts.
 const ROOM: u64 = 16 * MIB;
-const MIB: u64 = 1024 * 1024;
 /// Interval between checks for free disk space.
 const LOOK_FOR_ROOM: Duration = Duration::from_secs(5);
+/// Garbage is collected before the first of these checks, and again after this many.
+const FREE_ROOM_EVERY: u64 = 120;
 
 /// Runs a node until shutdown is requested or its store fails. `up` also creates a first twin and prints what to
 /// type next. If the disk is full, at startup or later, the node stops, waits for space and restarts.
@@ -156,7 +163,7 @@ async fn not_started(error: CliError, dir: &Path) -> anyhow::Result<()> {
     start_again(error.to_string(), dir, &mut StopSignals::catch()).await
 }
 
-/// Waits until there is space in `dir`, then re-executes the program: the same process, with fresh state.
+/// Frees what it can in `dir` and waits until there is space, then re-executes the program: the same process, with fresh state.
 ///
 /// # Errors
 /// [`CliError`] where the program cannot be started again.
@@ -166,7 +173,12 @@ async fn start_again(cause: String, dir: &Path, stop: &mut StopSignals) -> anyho
         "the disk is full: the node stopped, and starts again when there is room; a passphrase that was \
          typed is asked for again then"
     );
-    loop {
+    let storage = Config::load(dir).map(|config| config.storage);
+    let retention = storage.unwrap_or_default().retention(dir);
+    for round in 0_u64.. {
+        if round % FREE_ROOM_EVERY == 0 {
+            upkeep::free_room(dir, retention).await;
+        }
         tokio::select! {
             _ = stop.received() => return Ok(()),
             () = tokio::time::sleep(LOOK_FOR_ROOM) => {}
@@ -182,8 +194,7 @@ async fn start_again(cause: String, dir: &Path, stop: &mut StopSignals) -> anyho
 /// Whether `dir` has too little space for the node to restart. This is polled, so the check must not take the
 /// last free space from other programs on the disk.
 fn lacks_room(dir: &Path) -> bool {
-    let free = rustix::fs::statvfs(dir).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-    free.is_ok_and(|free| free < 2 * ROOM) || has_no_room(dir)
+    Disk::of(dir).is_some_and(|disk| disk.free < 2 * ROOM) || has_no_room(dir)
 }
 
 /// Whether a node is out of space in `dir`. Writes a test file, because quotas and the file size limit count

@@ -1,17 +1,17 @@
 //! Applies a batch to the tables, inside a transaction that the caller begins and ends.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use redb::{ReadableTable, ReadableTableMetadata, WriteTransaction};
 
 use crate::{
-    batch::{BatchOutcome, Prepared, PreparedOp, StoredArtifact},
+    batch::{BatchOutcome, Prepared, PreparedOp, StoredArtifact, StoredMemory},
     documents,
     error::StoreError,
     events, messages,
-    model::{MemoryEntry, StoreLimits},
+    model::{MemoryEntry, MemoryKind, StoreLimits},
     swarms,
-    tables::{ARTIFACT_BLOCKS, ARTIFACTS, AUDIT, BySeq, EVENTS, GRANTS, MEMORY, TOOLS, Table},
+    tables::{ARTIFACT_BLOCKS, ARTIFACTS, AUDIT, BySeq, EVENTS, GRANTS, MEMORY, TOOLS},
 };
 
 /// Applies every operation of `batch` to `txn`, in order. After an error the transaction is to be
@@ -217,32 +217,20 @@ pub(crate) fn last_of_twin(
     Ok(newest.map(|(key, _)| key.value().1))
 }
 
-/// The sequence number of a twin's oldest record in a table of twins' records.
-pub(crate) fn first_of_twin(
-    table: &impl ReadableTable<(&'static str, u64), &'static [u8]>,
-    twin_id: &str,
-) -> Result<Option<u64>, StoreError> {
-    let oldest = table
-        .range((twin_id, 0)..=(twin_id, u64::MAX))?
-        .next()
-        .transpose()?;
-    Ok(oldest.map(|(key, _)| key.value().1))
-}
-
 /// Takes the oldest records out of the logs that `batches` made too long.
 pub(crate) fn trim<'a>(
     txn: &WriteTransaction,
     batches: impl Iterator<Item = &'a Prepared>,
     limits: StoreLimits,
 ) -> Result<(), StoreError> {
-    let (mut events, mut audit, mut twins) = (false, false, BTreeSet::new());
+    let (mut events, mut audit, mut twins) = (false, false, BTreeMap::new());
     let mut inboxes = false;
     for op in batches.flat_map(|batch| &batch.ops) {
         match op {
             PreparedOp::Event { .. } => events = true,
             PreparedOp::Audit { .. } => audit = true,
             PreparedOp::Memory { entry, .. } => {
-                twins.insert(entry.twin_id.as_str());
+                *twins.entry(entry.twin_id.as_str()).or_insert(0) += 1;
             }
             PreparedOp::Receive { .. } => inboxes = true,
             _ => {}
@@ -257,8 +245,8 @@ pub(crate) fn trim<'a>(
     if audit {
         trim_audit(txn, limits.max_audit)?;
     }
-    for twin_id in twins {
-        trim_of_twin(txn, MEMORY, twin_id, limits.max_memories_per_twin)?;
+    for (twin_id, added) in twins {
+        trim_memory(txn, twin_id, added, limits.max_memories_per_twin)?;
     }
     Ok(())
 }
@@ -271,22 +259,24 @@ fn trim_audit(txn: &WriteTransaction, max: u64) -> Result<(), StoreError> {
     Ok(())
 }
 
-fn trim_of_twin(
+/// Removes the goals and answers that `added` new entries pushed out of a twin's newest `max`. Notes stay.
+fn trim_memory(
     txn: &WriteTransaction,
-    table: Table<(&'static str, u64)>,
     twin_id: &str,
+    added: u64,
     max: u64,
 ) -> Result<(), StoreError> {
-    let mut table = txn.open_table(table.definition())?;
-    let (Some(first), Some(last)) = (
-        first_of_twin(&table, twin_id)?,
-        last_of_twin(&table, twin_id)?,
-    ) else {
-        return Ok(());
-    };
-    // Sequence numbers have no gaps, so the last `max` are those above `last - max`.
-    for seq in first..=last.saturating_sub(max.max(1)) {
-        table.remove((twin_id, seq))?;
+    let mut table = txn.open_table(MEMORY.definition())?;
+    let last = last_of_twin(&table, twin_id)?.unwrap_or(0);
+    let end = last.saturating_sub(max.max(1));
+    for seq in end.saturating_sub(added)..=end {
+        let is_note = table.get((twin_id, seq))?.is_some_and(|bytes| {
+            let entry = MEMORY.read_json::<StoredMemory>(seq, bytes.value());
+            entry.is_ok_and(|entry| entry.kind == MemoryKind::Added && !entry.id.is_empty())
+        });
+        if !is_note {
+            table.remove((twin_id, seq))?;
+        }
     }
     Ok(())
 }

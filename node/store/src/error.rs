@@ -77,6 +77,9 @@ pub enum StoreError {
         /// How many records it may hold.
         limit: u64,
     },
+    /// The party that pays for the write has no storage budget now.
+    #[error(transparent)]
+    NoBudget(#[from] pagi_api::budget::NoBudget),
     /// The record cannot be stored faithfully.
     #[error("a record for table `{table}` cannot be stored: {reason}")]
     Invalid {
@@ -171,6 +174,7 @@ impl From<StoreError> for ApiError {
                 Self::Unavailable("the node is shutting down".to_owned())
             }
             StoreError::Full { .. } => Self::Unavailable(format!("{error}; try again later")),
+            StoreError::NoBudget(error) => error.into(),
             other => Self::internal(other),
         }
     }

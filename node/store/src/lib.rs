@@ -17,6 +17,8 @@
 //!   the versioned form of a record;
 //! - `writer`, `apply`, `events`: the writer thread, its changes to the tables, and eviction from a full event
 //!   log;
+//! - `paid`: writes that count against a storage budget;
+//! - `maintenance`: pruning the logs by size and age, and compacting the file;
 //! - `outsiders`: how much of the logs strangers may fill.
 
 mod apply;
@@ -26,9 +28,11 @@ mod documents;
 pub mod error;
 mod events;
 mod file;
+mod maintenance;
 pub mod messages;
 pub mod model;
 mod outsiders;
+mod paid;
 mod read;
 mod record;
 pub mod store;
@@ -44,6 +48,7 @@ mod power_loss;
 
 pub use batch::{Batch, BatchOutcome};
 pub use error::StoreError;
+pub use maintenance::{Pruned, Retention};
 pub use messages::{InboxMessage, MessageFate, OutboxMessage, SettledMessage};
 pub use model::{
     ArtifactRecord, AuditRecord, EmotionRecord, EventFilter, LoggedEvent, MemoryEntry, MemoryKind,

@@ -14,7 +14,7 @@ pub struct StoreLimits {
     pub max_events: u64,
     /// Audit records kept.
     pub max_audit: u64,
-    /// Memory entries kept for each twin.
+    /// Number of a twin's newest memory entries among which goals and answers are kept. Notes are never evicted.
     pub max_memories_per_twin: u64,
     /// Received messages kept for each twin. The oldest read message is evicted first. Unread messages are
     /// never evicted; if all are unread, new ones are refused.

@@ -10,7 +10,6 @@ use serde_json::Value;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use crate::{
-    apply::{first_of_twin, last_of_twin},
     batch::{StoredArtifact, StoredMemory},
     error::StoreError,
     model::{
@@ -106,14 +105,8 @@ impl Store {
     /// Those of every read.
     pub fn memory_count(&self, twin_id: &str) -> Result<u64, StoreError> {
         let table = self.begin_read()?.open_table(MEMORY.definition())?;
-        let (first, last) = (
-            first_of_twin(&table, twin_id)?,
-            last_of_twin(&table, twin_id)?,
-        );
-        // Numbers of one twin have no gaps.
-        Ok(first.zip(last).map_or(0, |(first, last)| {
-            last.saturating_sub(first).saturating_add(1)
-        }))
+        let rows = ReadableTable::range(&table, (twin_id, 0)..=(twin_id, u64::MAX))?;
+        Ok(rows.count() as u64)
     }
 
     /// A twin's emotion.

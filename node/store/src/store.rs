@@ -4,7 +4,7 @@ use std::{
     fs::File,
     io,
     path::Path,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, RwLock},
     thread::{self, JoinHandle},
     time::Instant,
 };
@@ -24,6 +24,7 @@ use crate::{
         ToolRecord, TwinRecord,
     },
     outsiders::Outsiders,
+    paid::Meter,
     writer::{Command, Job, Shared, Writer},
 };
 
@@ -50,6 +51,7 @@ struct Inner {
     live: broadcast::WeakSender<LoggedEvent>,
     writer: Option<JoinHandle<()>>,
     outsiders: Mutex<Outsiders>,
+    meter: Meter,
 }
 
 impl Drop for Inner {
@@ -117,6 +119,7 @@ impl Store {
             live: weak,
             writer: Some(writer),
             outsiders: Mutex::new(Outsiders::new(Instant::now())),
+            meter: Meter::default(),
         };
         Ok(Self {
             inner: Arc::new(inner),
@@ -153,6 +156,14 @@ impl Store {
         }
     }
 
+    pub(crate) fn meter(&self) -> &Meter {
+        &self.inner.meter
+    }
+
+    pub(crate) fn database(&self) -> &RwLock<Option<Database>> {
+        &self.inner.shared.db
+    }
+
     pub(crate) fn begin_read(&self) -> Result<ReadTransaction, StoreError> {
         self.inner.shared.begin_read()
     }
@@ -172,7 +183,9 @@ impl Store {
             }
             false => batch,
         };
-        self.commit(batch.prepare()?).await
+        let batch = batch.prepare()?;
+        self.meter().bill(&batch);
+        self.commit(batch).await
     }
 
     /// Logs an action that changed nothing, without waiting for the disk. The records are written within a
@@ -183,6 +196,7 @@ impl Store {
     pub async fn log_soon(&self, event: Event, audit: AuditRecord) -> Result<(), StoreError> {
         const DELAY: std::time::Duration = std::time::Duration::from_millis(100);
         let batch = Batch::new().event(event).audit(audit).prepare()?;
+        self.meter().bill(&batch);
         let backlog = self.inner.shared.deferred().add(batch);
         match backlog {
             Backlog::Started => {
@@ -211,7 +225,7 @@ impl Store {
         }
     }
 
-    async fn commit(&self, batch: Prepared) -> Result<BatchOutcome, StoreError> {
+    pub(crate) async fn commit(&self, batch: Prepared) -> Result<BatchOutcome, StoreError> {
         let (reply, answer) = oneshot::channel();
         let queue = self.inner.queue.as_ref().ok_or(StoreError::Closed)?;
         queue

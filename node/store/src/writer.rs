@@ -49,9 +49,9 @@ pub(crate) struct Job {
 /// What the writer and the handles both see.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    /// The database until the store is closed. The lock is only ever held to begin a transaction or
-    /// to take the database away.
-    db: RwLock<Option<Database>>,
+    /// The database until the store is closed. The lock is held to begin a transaction, for maintenance,
+    /// or to take the database away.
+    pub(crate) db: RwLock<Option<Database>>,
     /// Whether the store is closed, for those who wait for it.
     pub(crate) closed: watch::Sender<bool>,
     /// The error that closed the store, if it was not closed on request.

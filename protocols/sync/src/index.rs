@@ -1,14 +1,13 @@
 //! The index of the messages in the log.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map::Entry};
+use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 use std::ops::Range;
 
 use pagi_messages::Did;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// Maximum number of refused messages to remember.
-const MAX_REFUSED: usize = 1024;
+use crate::declined::Declined;
 
 /// A message's id: the first half of the SHA-256 of its bytes.
 #[derive(
@@ -134,7 +133,7 @@ pub struct Index {
     joined: u64,
     vouched: BTreeSet<Did>,
     own: Option<Did>,
-    refused: VecDeque<Key>,
+    declined: Declined,
 }
 
 impl Index {
@@ -148,7 +147,7 @@ impl Index {
             joined: 0,
             vouched: BTreeSet::new(),
             own: None,
-            refused: VecDeque::new(),
+            declined: Declined::default(),
         }
     }
 
@@ -181,9 +180,8 @@ impl Index {
     /// Whether a message that is not in the log would be taken at `now`.
     #[must_use]
     pub fn wants(&self, author: &Did, stamp: &Stamp, now: u64) -> bool {
-        let refused = |(did, out): &Key| (did, out) == (author, stamp);
         self.timely(stamp.at, now).is_none()
-            && !self.refused.iter().any(refused)
+            && !self.declined.contains(author, stamp, now)
             && self
                 .authors
                 .get(author)
@@ -307,10 +305,12 @@ impl Index {
 
     /// Remembers for a while that a message was rejected, so that it is not fetched again.
     pub fn refuse(&mut self, author: Did, stamp: Stamp) {
-        if self.refused.len() >= MAX_REFUSED {
-            self.refused.pop_front();
-        }
-        self.refused.push_back((author, stamp));
+        self.declined.refuse((author, stamp));
+    }
+
+    /// Wants no messages of `author` for `pause_ms` milliseconds from `now`.
+    pub fn pause(&mut self, author: Did, pause_ms: u64, now: u64) {
+        self.declined.pause(author, pause_ms, now);
     }
 
     /// At startup: adds a message that is already in the caller's store.

@@ -15,6 +15,7 @@
 //! must validate a received message before [`index::Index::insert`].
 
 pub mod answer;
+mod declined;
 pub mod index;
 pub mod session;
 pub mod wire;

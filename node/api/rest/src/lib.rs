@@ -17,6 +17,7 @@
 //! service (`friends`), with none of these routes.
 
 mod a2a;
+mod budget;
 mod config;
 mod extract;
 mod failure;

@@ -7,9 +7,11 @@
 pub mod access;
 pub mod agents;
 pub mod approvals;
+pub mod budget;
 mod clock;
 pub mod content;
 pub mod daily;
+pub mod disk;
 mod error;
 mod examples;
 pub mod goal;

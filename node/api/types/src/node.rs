@@ -267,6 +267,11 @@ pub trait Node: crate::trust::Trust + crate::daily::Daily + ToolAccess + 'static
         None
     }
 
+    /// The storage budgets of tokens and peers; `None` where the node has none.
+    fn budgets(&self) -> Option<&crate::budget::Budgets> {
+        None
+    }
+
     /// Content by CID; `None` where the node keeps none.
     fn content(&self) -> Option<std::sync::Arc<dyn crate::content::Content>> {
         None

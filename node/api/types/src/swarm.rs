@@ -30,6 +30,9 @@ pub struct NodeInfo {
     /// Addresses dialled first, from the configuration or the command line.
     #[serde(default)]
     pub bootstrap: Vec<String>,
+    /// Free space, and who is over its storage budget.
+    #[serde(default)]
+    pub disk: crate::budget::DiskView,
     /// `planner`, or the model's name and URL.
     pub inference: String,
     /// The URL of the model server; absent where none is used.

@@ -35,6 +35,7 @@ pub(super) async fn checks(client: &Client) -> Vec<Check> {
         peers(node.peers, !node.bootstrap.is_empty()),
     ];
     checks.extend(node.copy_seen_by.as_deref().map(copy));
+    checks.extend(super::budgets::checks(&node.disk));
     checks.extend(node.git_error.as_deref().map(git));
     checks.push(match get(client, "/swarm/members").await {
         Ok(membership) => swarm(&membership),

@@ -7,7 +7,8 @@
 //! Nodes claim their twins without proof. A false claim hurts only the claiming node: it shares its vote with
 //! one more twin, and a twin can vote as long as one of its nodes has a vote left.
 //!
-//! Counted twins are stored permanently, up to `MAX_COUNTED`. Otherwise a node could announce another twin and vote again.
+//! Counted twins are stored permanently. Otherwise a node could announce another twin and vote again. So a twin
+//! that there is no room to store may not vote, and no single node can use up that room.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +22,9 @@ use crate::gates::Refused;
 /// Maximum number of remembered twins that were never counted.
 const MAX_HEARD: usize = 20_000;
 /// Maximum number of remembered twins that were counted.
-const MAX_COUNTED: usize = 4096;
+const MAX_COUNTED: usize = 32_768;
+/// Maximum number of counted twins of one node.
+const MAX_COUNTED_OF_ONE: usize = 256;
 /// Maximum number of nodes remembered per twin.
 const MAX_NODES: usize = 4;
 
@@ -125,16 +128,32 @@ impl Authors {
         })
     }
 
+    fn has_room_to_count(&self, twin: &Twin) -> bool {
+        let has_room = |node: &Did| {
+            let counted = self.twins.values().filter(|other| other.counted);
+            counted.filter(|other| other.nodes.contains(node)).count() < MAX_COUNTED_OF_ONE
+        };
+        self.counted < MAX_COUNTED && twin.nodes.iter().any(has_room)
+    }
+
     /// Checks that the artifact's author, a [known](Self::knows) twin, may vote on everything it counts.
     ///
     /// # Errors
-    /// [`Refused`] where another twin of its node was counted already.
+    /// [`Refused`] where another twin of its node was counted already, or too many twins were.
     pub fn judge(&self, state: &State, artifact: &Verified<Artifact>) -> Result<(), Refused> {
         let author = artifact.author();
         let Some(twin) = self.twins.get(author) else {
             return Ok(());
         };
-        for count in &artifact.body().delta.counts {
+        let counts = &artifact.body().delta.counts;
+        if !counts.is_empty() && !twin.counted && !self.has_room_to_count(twin) {
+            let reason = "too many twins, of its node or in all, were counted already";
+            return Err(Refused {
+                relative: true,
+                ..Refused::new(Gate::Author, reason)
+            });
+        }
+        for count in counts {
             let target = &count.target;
             let spoken = |node: &Did| {
                 let mut others = state.speakers(target).filter(|other| *other != author);
@@ -236,6 +255,23 @@ mod tests {
         assert_eq!(authors.judge(&then, &harm(21)), Ok(()));
         authors.heard(&did(13), &did(1), 0);
         assert!(authors.judge(&then, &harm(13)).is_err());
+    }
+
+    #[test]
+    fn a_node_with_thousands_of_twins_loses_its_own_new_votes_and_gives_nobody_a_second() {
+        let mut authors = Authors::restore(Value::Null);
+        for n in 0..4200_u16 {
+            let mut seed = [200; 32];
+            seed[..2].copy_from_slice(&n.to_be_bytes());
+            let twin = SigningIdentity::from_seed(&seed).did().clone();
+            authors.heard(&twin, &did(9), 0);
+            assert!(authors.counts(&twin), "{n}");
+        }
+        authors.heard(&did(91), &did(9), 0);
+        assert!(authors.judge(&start(), &harm(91)).is_err());
+        authors.heard(&did(11), &did(1), 0);
+        assert_eq!(authors.judge(&start(), &harm(11)), Ok(()));
+        assert!(authors.counts(&did(11)));
     }
 
     #[test]

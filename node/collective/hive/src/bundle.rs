@@ -17,6 +17,7 @@
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use cid::Cid;
+use pagi_api::budget::Payer;
 use pagi_election::Certificate;
 use pagi_messages::{
     Did, Gate, Verified,
@@ -78,7 +79,7 @@ pub enum BundleError {
         /// The reason, for a person.
         cause: String,
     },
-    /// The fetch timed out. It is retried, and blocks that already arrived are not fetched again.
+    /// The fetch timed out. It is retried, and most blocks that already arrived are not fetched again.
     #[error("the unknown revisions did not arrive in time")]
     Slow,
     /// The history exceeds this node's length or size limit.
@@ -122,6 +123,8 @@ pub struct Bundle {
     pub revisions: Vec<Checked>,
     /// Whether more revisions remain between these and the head.
     pub more: bool,
+    /// Who pays for the revisions if they are adopted, and how many bytes.
+    pub costs: Vec<(Payer, u64)>,
 }
 
 /// Where blocks are fetched from, and what they are checked against.
@@ -192,7 +195,11 @@ impl Quest<'_> {
             revisions.push(checked);
         }
         let more = revisions.len() < all;
-        Ok(Bundle { revisions, more })
+        Ok(Bundle {
+            revisions,
+            more,
+            costs: Vec::new(),
+        })
     }
 
     /// Follows the links of the unknown history, from the head down.

@@ -7,6 +7,7 @@
 
 mod artifacts;
 mod backlog;
+mod budget;
 mod history;
 mod merging;
 mod offered;
@@ -217,6 +218,8 @@ pub(crate) struct Library {
     common: BTreeSet<Cid>,
     /// Bytes that members added recently, tracked while this node is MO.
     allowance: Allowance,
+    /// When this node started, in milliseconds, until it has adopted a whole history.
+    catching_up: Option<u64>,
     /// Artifacts that were fetched or published here and are not merged.
     backlog: Backlog<Waiting>,
     /// Artifacts that a person on this node rejected. The stored reasons cannot tell this: they are text, and
@@ -309,6 +312,7 @@ impl Library {
             said: BTreeMap::new(),
             common: BTreeSet::new(),
             allowance: Allowance::default(),
+            catching_up: Some(now_ms()),
             backlog: Backlog::new(),
             rejected: BTreeSet::new(),
             reasons: reasons::Reasons::default(),

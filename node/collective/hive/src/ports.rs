@@ -54,6 +54,14 @@ pub trait Content: Send + Sync {
     /// [`FetchError`] if no peer delivers it in time, or all `providers` offer an oversized block.
     async fn get(&self, cid: &Cid, providers: &[String]) -> Result<Vec<u8>, FetchError>;
 
+    /// As [`Content::get`], but need not store a fetched block: for blocks that may turn out to be worthless.
+    ///
+    /// # Errors
+    /// As [`Content::get`].
+    async fn peek(&self, cid: &Cid, providers: &[String]) -> Result<Vec<u8>, FetchError> {
+        self.get(cid, providers).await
+    }
+
     /// The block of `cid` from local storage; no peer is asked.
     ///
     /// # Errors

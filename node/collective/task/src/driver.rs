@@ -7,14 +7,15 @@ use std::{
 };
 
 use pagi_api::{
+    budget::{Kind, Payer},
     now_ms,
     work::{SwarmTask, SwarmTasks, TaskNews, TaskWorker},
 };
 use pagi_messages::{SigningIdentity, Verified, to_dag_cbor};
 use pagi_store::{Batch, Store, StoreError};
 use pagi_task::{
-    AskedRecord, Config, Input, Machine, Outcome, Output, Phase, Recipient, Refusal, TaskId,
-    TaskKey, TaskMessage,
+    AskedRecord, Change, Config, Input, Machine, Outcome, Output, Phase, Recipient, Refusal,
+    TaskId, TaskKey, TaskMessage,
 };
 use tokio::{
     sync::{Semaphore, mpsc},
@@ -25,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     audit::audit,
+    door::MAX_TASK_BYTES,
     handle::{Command, Work, WorkError},
     news::Newsroom,
     ports::{Bench, Job, Progress, Report, Wire},
@@ -99,6 +101,13 @@ pub struct Driver {
     /// The watchers' update for the message being handled. It is sent before any updates that the message causes.
     heard: Option<(TaskId, TaskNews)>,
     looked: Option<Instant>,
+}
+
+async fn write(store: &Store, batch: Batch, payer: Option<Payer>) -> Result<(), StoreError> {
+    match payer {
+        Some(payer) => payer.run(store.write(batch)).await.map(drop),
+        None => store.write(batch).await.map(drop),
+    }
 }
 
 impl Driver {
@@ -207,6 +216,17 @@ impl Driver {
 
     async fn message(&mut self, message: Verified<TaskMessage>) -> Result<(), StoreError> {
         if matches!(message.body(), TaskMessage::Broadcast { .. }) {
+            // No offer for a node that could not pay for the task's records.
+            let asker = Kind::Peer.named(message.author());
+            if self
+                .parts
+                .store
+                .budgets()
+                .admit(asker, MAX_TASK_BYTES as u64)
+                .is_err()
+            {
+                return Ok(());
+            }
             self.look().await?;
             let load = self.parts.bench.load(self.jobs.len());
             self.drive(Input::Load(load)).await?;
@@ -319,8 +339,12 @@ impl Driver {
     async fn try_drive(&mut self, input: Input) -> Result<Option<Refusal>, StoreError> {
         let outputs = self.machine.handle(input, now_ms());
         let (mut batch, mut refusal) = (Batch::new(), None);
+        let mut payer = None;
         for output in outputs {
             if let Output::Persist(change) = output {
+                if let Change::Worked(task, Some(_)) = &change {
+                    payer = Some(self.payer(task));
+                }
                 batch = batch.task(change);
                 continue;
             }
@@ -328,14 +352,20 @@ impl Driver {
                 batch = batch.audit(audit);
             }
             if !batch.is_empty() {
-                self.parts.store.write(std::mem::take(&mut batch)).await?;
+                write(&self.parts.store, std::mem::take(&mut batch), payer.take()).await?;
             }
             refusal = self.carry_out(output).or(refusal);
         }
         if !batch.is_empty() {
-            self.parts.store.write(batch).await?;
+            write(&self.parts.store, batch, payer).await?;
         }
         Ok(refusal)
+    }
+
+    /// The node that asked for a task pays for what it stores here.
+    fn payer(&self, task: &TaskKey) -> Payer {
+        let budgets = self.parts.store.budgets();
+        budgets.payer(Kind::Peer.named(&task.asker))
     }
 
     /// Executes an output. Returns the reason if the output is a refusal.
@@ -447,11 +477,11 @@ impl Driver {
             task: task.clone(),
             reports: reports.clone(),
         };
-        let key = task.clone();
+        let (key, payer) = (task.clone(), self.payer(&task));
         let running = self.running.spawn(async move {
             // The work is a task of its own, so that a panic in it is a failure like any other.
             let mut work = JoinSet::new();
-            work.spawn(async move { bench.run(job, progress).await });
+            work.spawn(payer.run(async move { bench.run(job, progress).await }));
             let outcome = match work.join_next().await {
                 Some(Ok(outcome)) => outcome,
                 _ => Outcome::Failed {

@@ -3,7 +3,9 @@
 use std::sync::{Arc, PoisonError};
 
 use pagi_api::{
-    ApiError, Thing, now_ms, now_text,
+    ApiError, Thing,
+    budget::Kind,
+    now_ms, now_text,
     trust::{AddCredential, CredentialView},
 };
 use pagi_credentials::reputation::Standing;
@@ -373,12 +375,20 @@ impl Credentials {
         if !believed {
             return Heard::Passing;
         }
+        let issuer = Kind::Peer.named(&verified.issuer);
+        let Ok(payer) = self
+            .store
+            .budgets()
+            .admit(issuer, document.to_string().len() as u64)
+        else {
+            return Heard::Passing;
+        };
         let kept = Kept {
             document,
             own: false,
             public: true,
         };
-        match self.keep(id, kept, Batch::new()).await {
+        match payer.run(self.keep(id, kept, Batch::new())).await {
             Ok(()) => Heard::New,
             Err(error) => {
                 tracing::warn!(%error, "a credential could not be kept");

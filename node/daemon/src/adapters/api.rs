@@ -81,6 +81,10 @@ impl Node for PagiNode {
         Some(&**self.a2a.get()?)
     }
 
+    fn budgets(&self) -> Option<&pagi_api::budget::Budgets> {
+        Some(self.store.budgets())
+    }
+
     fn other_agents(&self) -> Option<&dyn pagi_api::agents::OtherAgents> {
         Some(self)
     }

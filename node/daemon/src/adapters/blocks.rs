@@ -18,7 +18,7 @@ use pagi_messages::{
     Request,
     wire::{MAX_BLOCK_BYTES, wanted_block},
 };
-use pagi_swarm::{InboundRequest, Swarm, SwarmError};
+use pagi_swarm::{InboundRequest, Keep, Swarm, SwarmError};
 
 /// Maximum number of nodes asked concurrently.
 const MAX_ASKED: usize = 16;
@@ -43,8 +43,9 @@ pub async fn fetch(
     cid: &Cid,
     providers: &[String],
     time: Duration,
+    keep: Keep,
 ) -> Result<Vec<u8>, SwarmError> {
-    let asked = fetch_asking(swarm, cid, providers, None, HEAD_START, time).await?;
+    let asked = fetch_asking(swarm, cid, providers, None, HEAD_START, time, keep).await?;
     Ok(asked.block)
 }
 
@@ -60,20 +61,23 @@ pub async fn fetch_asking(
     first: Option<String>,
     head_start: Duration,
     time: Duration,
+    keep: Keep,
 ) -> Result<Asked, SwarmError> {
     // Bitswap checks the local store first, so a local block is returned at once.
     let over_bitswap = async {
-        let block = swarm.get_block(cid, providers, time).await?;
-        Ok(Ok(Asked { block, by: None }))
+        match swarm.fetch_block(cid, providers, time, keep).await {
+            Err(SwarmError::NoRoom) => Ok(Err(SwarmError::NoRoom)),
+            fetched => fetched.map(|block| Ok(Asked { block, by: None })),
+        }
     };
     let by_request = async {
         tokio::time::sleep(head_start).await;
-        let asked = tokio::time::timeout(time, ask(swarm, cid, providers, first, time));
+        let asked = tokio::time::timeout(time, ask(swarm, cid, providers, first, time, keep));
         asked.await.map_err(|_| SwarmError::Timeout)
     };
     type Answer = Result<Result<Asked, SwarmError>, SwarmError>;
     let both: [BoxFuture<'_, Answer>; 2] = [Box::pin(over_bitswap), Box::pin(by_request)];
-    // The providers' report that the block is too large also counts as an answer.
+    // The providers' report that the block is too large also counts as an answer, and so does a full disk.
     select_ok(both).await?.0
 }
 
@@ -85,9 +89,10 @@ async fn ask(
     providers: &[String],
     first: Option<String>,
     time: Duration,
+    keep: Keep,
 ) -> Result<Asked, SwarmError> {
     if let Some(node) = first {
-        let alone = tokio::time::timeout(AGAIN, ask_one(swarm, cid, node, time));
+        let alone = tokio::time::timeout(AGAIN, ask_one(swarm, cid, node, time, keep));
         if let Ok((_, Ok(asked))) = alone.await {
             return Ok(asked);
         }
@@ -103,7 +108,7 @@ async fn ask(
         nodes.truncate(MAX_ASKED);
         let mut replies: FuturesUnordered<_> = nodes
             .into_iter()
-            .map(|node| ask_one(swarm, cid, node, time))
+            .map(|node| ask_one(swarm, cid, node, time, keep))
             .collect();
         while let Some(reply) = replies.next().await {
             match reply {
@@ -116,6 +121,7 @@ async fn ask(
                         return Err(SwarmError::TooLarge { size, limit });
                     }
                 }
+                (_, Err(SwarmError::NoRoom)) => return Err(SwarmError::NoRoom),
                 (node, Err(error)) => {
                     tracing::debug!(%cid, node, %error, "a node was asked for a block in vain");
                 }
@@ -125,12 +131,13 @@ async fn ask(
     }
 }
 
-/// Asks one node. The block is verified and stored as bitswap would store it, to serve other nodes.
+/// Asks one node. The block is verified, and stored if `keep` says so.
 async fn ask_one(
     swarm: &Swarm,
     cid: &Cid,
     node: String,
     time: Duration,
+    keep: Keep,
 ) -> (String, Result<Asked, SwarmError>) {
     let request = Request::Block.encode(&cid.to_bytes());
     let asked = async {
@@ -138,7 +145,10 @@ async fn ask_one(
         if block.is_empty() {
             return Err(SwarmError::NotFound(*cid));
         }
-        swarm.keep_block(cid, block.clone()).await?;
+        match keep {
+            Keep::OnDisk => swarm.keep_block(cid, block.clone()).await?,
+            Keep::No => pagi_swarm::check_block(cid, &block)?,
+        }
         let by = Some(node.clone());
         Ok(Asked { block, by })
     };

@@ -72,6 +72,17 @@ impl ContentNode {
         ApiError::Timeout(format!("{cid} was not found within {seconds} s: {whom}"))
     }
 
+    /// Removes all unpinned content if `error` says that there is no room. A folder is added, and a pin fetched,
+    /// in unpinned parts, and the node cannot tell which earlier ones belong to the part that failed.
+    async fn give_room_back(&self, error: &ContentError) {
+        if matches!(error, ContentError::Swarm(SwarmError::NoRoom))
+            && let Ok(needed) = self.needed()
+            && let Err(error) = self.swarm.collect_unpinned(&needed).await
+        {
+            tracing::warn!(%error, "content that did not fit stays on disk for now");
+        }
+    }
+
     /// Announces content in the DHT, in the background.
     fn announce(&self, cid: Cid) {
         let swarm = self.swarm.clone();
@@ -125,8 +136,16 @@ impl BlockSource for Fetcher {
             return Ok(block);
         }
         let first = self.asked.lock().ok().and_then(|asked| asked.clone());
-        let Asked { block, by } =
-            blocks::fetch_asking(&self.swarm, cid, &[], first, HEAD_START, self.time).await?;
+        let Asked { block, by } = blocks::fetch_asking(
+            &self.swarm,
+            cid,
+            &[],
+            first,
+            HEAD_START,
+            self.time,
+            pagi_swarm::Keep::OnDisk,
+        )
+        .await?;
         if let (Some(node), Ok(mut asked)) = (by, self.asked.lock()) {
             *asked = Some(node);
         }
@@ -189,7 +208,7 @@ pub(super) fn content_error(error: ContentError) -> ApiError {
             id: cid.to_string(),
         },
         ContentError::Swarm(error) => ApiError::from(error),
-        ContentError::Unavailable { .. } => ApiError::Timeout(text),
+        ContentError::Unavailable { .. } | ContentError::Slow => ApiError::Timeout(text),
         ContentError::NoEntry { name, .. } => ApiError::NotFound {
             what: Thing::Entry,
             id: name,
@@ -212,11 +231,11 @@ pub(super) fn content_error(error: ContentError) -> ApiError {
 impl Content for ContentNode {
     async fn add_file(&self, body: ByteStream, keep: Keep) -> Result<AddedContent, ApiError> {
         let pin = keep.pin.then_some(keep.name);
-        let file = self
-            .swarm
-            .add_file(body, keep.profile, pin)
-            .await
-            .map_err(content_error)?;
+        let file = self.swarm.add_file(body, keep.profile, pin).await;
+        if let (Err(error), false) = (&file, keep.pin) {
+            self.give_room_back(error).await;
+        }
+        let file = file.map_err(content_error)?;
         self.announce(file.cid);
         Ok(added(file, keep.pin))
     }
@@ -239,6 +258,9 @@ impl Content for ContentNode {
         }
         let pin = request.pin.then_some(request.name);
         let folder = self.swarm.add_folder(entries, request.profile, pin).await;
+        if let Err(error) = &folder {
+            self.give_room_back(error).await;
+        }
         let folder = folder.map_err(content_error)?;
         self.announce(folder.cid);
         Ok(added(folder, request.pin))
@@ -288,6 +310,7 @@ impl Content for ContentNode {
         let (source, limits) = (self.source(&fetch), limits(&fetch));
         let name = request.name;
         if let Err(error) = self.swarm.pin_dag(&root, name, source, limits).await {
+            self.give_room_back(&error).await;
             return Err(self.explain(error, &fetch).await);
         }
         self.announce(root);

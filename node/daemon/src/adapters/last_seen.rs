@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use pagi_api::{SureClock, now_ms};
+use pagi_api::{SureClock, budget::Kind, now_ms};
 use pagi_hive::Hive;
 use pagi_messages::{Did, EventType, TwinPresence};
 use pagi_store::{Batch, EventFilter, Store, StoreError};
@@ -24,6 +24,8 @@ const HOUR: Duration = Duration::from_secs(3600);
 const KEPT_MS: u64 = 30 * 24 * 3_600_000;
 /// Maximum number of twins remembered.
 const MAX_KEPT: usize = 512;
+/// Maximum bytes of the saved sightings.
+const MAX_SAVED_BYTES: usize = 500_000;
 
 /// A twin of another node as it was last seen.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -80,6 +82,19 @@ impl Sightings {
 
     fn list(&self) -> Vec<Sighting> {
         self.all.values().cloned().collect()
+    }
+
+    /// The sightings that fit [`MAX_SAVED_BYTES`]. Other nodes choose their size, so the largest are left out.
+    fn saved(&self) -> Vec<Sighting> {
+        let size = |one: &Sighting| serde_json::to_vec(one).map_or(0, |json| json.len());
+        let mut sized: Vec<_> = self.all.values().map(|one| (size(one), one)).collect();
+        sized.sort_by_key(|(size, _)| *size);
+        let mut total = 0;
+        let fitting = sized.into_iter().take_while(|(size, _)| {
+            total += size;
+            total <= MAX_SAVED_BYTES
+        });
+        fitting.map(|(_, one)| one.clone()).collect()
     }
 }
 
@@ -170,8 +185,10 @@ impl Heard {
                 "swarm",
                 serde_json::json!({"did": did}),
             );
-            if let Err(error) = self.store.append_event(event.about(did.as_str())).await {
-                tracing::warn!(%error, "a departure was not logged");
+            let batch = Batch::new().event(event.about(did.as_str()));
+            match self.store.write_for(&Kind::Peer.named(did), batch).await {
+                Ok(_) | Err(StoreError::NoBudget(_)) => {}
+                Err(error) => tracing::warn!(%error, "a departure was not logged"),
             }
         }
     }
@@ -189,7 +206,7 @@ impl Heard {
         let mut news = None;
         self.sightings.send_if_modified(|sightings| {
             if std::mem::take(&mut sightings.changed) {
-                news = Some(sightings.list());
+                news = Some(sightings.saved());
             }
             false
         });

@@ -1,7 +1,7 @@
 //! Implements the hive's ports over the swarm and the mind's port over the hive.
 
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -16,11 +16,11 @@ use pagi_membership::{Gate, Neighbours};
 use pagi_messages::{Did, Verified};
 use pagi_playbook::Artifact;
 use pagi_replication::Log;
-use pagi_swarm::{Swarm, SwarmError};
+use pagi_swarm::{Keep, Swarm, SwarmError};
 use pagi_twin::ports::{Adopted, Collective, PublishError};
 use tokio::sync::Semaphore;
 
-use super::{blocks, votes};
+use super::{blocks, peeked::Peeked, votes};
 
 /// Timeout for fetching one block.
 const FETCH_TIME: Duration = Duration::from_secs(20);
@@ -46,6 +46,7 @@ pub struct Network {
     under_way: Arc<Semaphore>,
     /// How often each peer misbehaved. Behind a lock, because the hive reports from any task.
     strikes: Mutex<pagi_swarm::Strikes>,
+    peeked: Mutex<Peeked>,
 }
 
 impl Network {
@@ -56,11 +57,29 @@ impl Network {
             log,
             under_way: Arc::new(Semaphore::new(UNDER_WAY)),
             strikes: Mutex::default(),
+            peeked: Mutex::default(),
         }
     }
 }
 
 impl Network {
+    fn peeked(&self) -> MutexGuard<'_, Peeked> {
+        self.peeked.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn fetch(
+        &self,
+        cid: &Cid,
+        providers: &[String],
+        keep: Keep,
+    ) -> Result<Vec<u8>, FetchError> {
+        let fetched = blocks::fetch(&self.swarm, cid, providers, FETCH_TIME, keep).await;
+        fetched.map_err(|error| match error {
+            SwarmError::TooLarge { size, .. } => FetchError::TooLarge(size),
+            other => failed(other).into(),
+        })
+    }
+
     /// Gossips a logged message in the background. Slow receivers block the author only when many messages are
     /// pending. A failed send is repaired when peers compare logs.
     async fn send_soon(&self, data: Vec<u8>) -> Result<(), NetworkError> {
@@ -134,11 +153,16 @@ impl Content for Network {
     }
 
     async fn get(&self, cid: &Cid, providers: &[String]) -> Result<Vec<u8>, FetchError> {
-        let fetched = blocks::fetch(&self.swarm, cid, providers, FETCH_TIME).await;
-        fetched.map_err(|error| match error {
-            SwarmError::TooLarge { size, .. } => FetchError::TooLarge(size),
-            other => failed(other).into(),
-        })
+        self.fetch(cid, providers, Keep::OnDisk).await
+    }
+
+    async fn peek(&self, cid: &Cid, providers: &[String]) -> Result<Vec<u8>, FetchError> {
+        if let Some(block) = self.peeked().get(cid) {
+            return Ok(block);
+        }
+        let block = self.fetch(cid, providers, Keep::No).await?;
+        self.peeked().insert(*cid, &block);
+        Ok(block)
     }
 
     async fn held(&self, cid: &Cid) -> Result<Vec<u8>, NetworkError> {

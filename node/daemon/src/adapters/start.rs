@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use self::rooms::{Base, warn_of_settings};
 use super::{
     PagiNode, Running, cannot, content, evaluate, gateway::ForServers, inbound, models::ModelRoom,
-    network, node_tools, peer_exchange, reach, schedules, work,
+    network, node_tools, peer_exchange, reach, schedules, upkeep::Upkeep, work,
 };
 
 /// Advice for the user if part of the data directory cannot be read.
@@ -88,6 +88,14 @@ impl Running {
             .map_err(|error| cannot("the tasks of agents", &error, RESTORE))?;
         node.a2a.get_or_init(|| a2a);
         pumps.extend(node.upkeep(waiting.plugins_seen));
+        let files =
+            content::ContentNode::new(node.swarm.clone(), node.hive.clone(), node.store.clone());
+        let upkeep = Upkeep::new(
+            node.store.clone(),
+            data_dir,
+            config.storage.retention(data_dir),
+        );
+        pumps.push(pagi_api::spawn(upkeep.run(files)));
         Ok(Self {
             schedules: pagi_api::spawn(node.scheduler.clone().drive()),
             node,

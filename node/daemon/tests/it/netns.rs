@@ -13,7 +13,7 @@ use tokio::{process::Command, time::timeout};
 
 /// Prints a line beside those of the test runner, which keeps `eprintln!` of a test that passes to
 /// itself: a test that tried nothing must not look like one that did.
-fn say(line: &str) {
+pub fn say(line: &str) {
     stderr()
         .write_all(format!("\n{line}\n").as_bytes())
         .unwrap();

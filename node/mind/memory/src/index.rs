@@ -11,12 +11,18 @@ use std::{
 use pagi_model::{Kept, ModelFault, Models, TextIndex, Vector};
 use pagi_store::{MemoryEntry, MemoryKind, Store};
 
-use crate::{error::MemoryError, lexical::Bm25, words::words};
+use crate::{
+    error::MemoryError,
+    lexical::Bm25,
+    words::{stems, words},
+};
 
 /// Number of notes older than the index that a search waits to have embedded. The rest follow in the background.
 const MIN_AWAITED: usize = 32;
 /// Maximum number of new notes that a search waits to have embedded. A note that was just added must be found.
 const MAX_AWAITED: usize = 2_000;
+/// Number of newest entries in which earlier goals are searched.
+const SEARCHED_HISTORY: u64 = 2_000;
 
 /// A note that matches a query.
 #[derive(Clone, Debug)]
@@ -35,6 +41,8 @@ pub(crate) struct Index {
     pub(crate) notes: Vec<MemoryEntry>,
     by_words: Bm25,
     by_meaning: Option<Embeddings>,
+    /// The sequence numbers and stems of the recent goals, oldest first.
+    goals: VecDeque<(u64, BTreeSet<String>)>,
     /// The sequence number of the newest entry that was read, of any kind.
     newest: u64,
 }
@@ -59,8 +67,15 @@ impl Index {
         models: &Models,
         twin_id: &str,
     ) -> Result<(), MemoryError> {
-        for entry in store.memories_after(twin_id, self.newest)? {
-            self.newest = entry.seq;
+        let entries = store.memories_after(twin_id, self.newest)?;
+        self.newest = entries.last().map_or(self.newest, |entry| entry.seq);
+        let too_old = self.newest.saturating_sub(SEARCHED_HISTORY);
+        let expired = self.goals.partition_point(|(seq, _)| *seq <= too_old);
+        self.goals.drain(..expired);
+        for entry in entries {
+            if entry.kind == MemoryKind::Goal && entry.seq > too_old {
+                self.goals.push_back((entry.seq, stems(&entry.content)));
+            }
             if entry.kind == MemoryKind::Added {
                 let stems = words(&entry.content)
                     .into_iter()
@@ -101,6 +116,19 @@ impl Index {
             embeddings.count = self.notes.len();
         }
         Ok(())
+    }
+
+    /// The sequence numbers and scores of the recent goals that share a stem with `query`: best first, then newest.
+    pub(crate) fn rank_goals(&self, query: &BTreeSet<String>) -> Vec<(u64, f64)> {
+        let (mut seqs, mut matching) = (Vec::new(), Bm25::default());
+        for (seq, stems) in self.goals.iter().rev() {
+            if !stems.is_disjoint(query) {
+                matching.add_terms(stems.iter().cloned());
+                seqs.push(*seq);
+            }
+        }
+        let ranked = matching.rank(query).into_iter();
+        ranked.map(|(at, score)| (seqs[at], score)).collect()
     }
 
     pub(crate) fn has_pending(&self) -> bool {

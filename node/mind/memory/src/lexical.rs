@@ -294,7 +294,8 @@ pub struct Bm25 {
     documents: Vec<BTreeMap<String, f64>>,
     lengths: Vec<f64>,
     total_length: f64,
-    frequency: BTreeMap<String, usize>,
+    /// For each term, the documents that have it.
+    postings: BTreeMap<String, Vec<usize>>,
 }
 
 const K1: f64 = 1.2;
@@ -344,7 +345,8 @@ impl Bm25 {
 
     fn push(&mut self, counts: BTreeMap<String, f64>) {
         for term in counts.keys() {
-            *self.frequency.entry(term.clone()).or_default() += 1;
+            let documents = self.postings.entry(term.clone()).or_default();
+            documents.push(self.documents.len());
         }
         let length: f64 = counts.values().sum();
         self.total_length += length;
@@ -356,7 +358,7 @@ impl Bm25 {
     #[must_use]
     pub fn idf(&self, term: &str) -> f64 {
         let n = self.documents.len() as f64;
-        let with = self.frequency.get(term).copied().unwrap_or(0) as f64;
+        let with = self.postings.get(term).map_or(0, Vec::len) as f64;
         (1.0 + (n - with + 0.5) / (with + 0.5)).ln()
     }
 
@@ -388,7 +390,7 @@ impl Bm25 {
         let n = self.documents.len() as f64;
         let unknown = 0.5 * (1.0 + (n - 0.5) / 1.5).max(1.0).ln();
         let weigh = |term: &String| {
-            if self.frequency.contains_key(term) {
+            if self.postings.contains_key(term) {
                 self.idf(term)
             } else {
                 unknown
@@ -409,7 +411,10 @@ impl Bm25 {
     /// Documents that match, best first, as (index, score); equal scores keep their order.
     #[must_use]
     pub fn rank(&self, query: &BTreeSet<String>) -> Vec<(usize, f64)> {
-        let mut ranked: Vec<(usize, f64)> = (0..self.documents.len())
+        let matching = query.iter().filter_map(|term| self.postings.get(term));
+        let matching: BTreeSet<usize> = matching.flatten().copied().collect();
+        let mut ranked: Vec<(usize, f64)> = matching
+            .into_iter()
             .map(|index| (index, self.score(index, query)))
             .filter(|(_, score)| *score > 0.0)
             .collect();

@@ -21,7 +21,6 @@ use crate::{
     copies::Fingerprint,
     error::MemoryError,
     index::{Hit, Index},
-    lexical::Bm25,
     question::Question,
     reply::Scored,
     words::{normalized, stems, words},
@@ -31,8 +30,6 @@ use crate::{
 pub const MAX_NOTE_BYTES: usize = 64 * 1024;
 /// Number of entries listed if no limit is given.
 const LISTED: usize = 1_000;
-/// Number of newest entries in which earlier goals are searched.
-const SEARCHED_HISTORY: usize = 2_000;
 /// Number of newest entries that every context gets: three goals with their answers, and the running goal.
 const CONTEXT_RECENT: usize = 7;
 /// Maximum number of older goals that a context gets.
@@ -154,7 +151,9 @@ impl Memory {
             .await?
             .search(&stems, None, CONTEXT_NOTES);
         let mut entries: Vec<MemoryEntry> = hits.into_iter().map(|hit| hit.note).collect();
-        let goals = self.earlier_goals(twin_id, goal, &entries, CONTEXT_GOALS)?;
+        let goals = self
+            .earlier_goals(twin_id, goal, &entries, CONTEXT_GOALS)
+            .await?;
         entries.extend(goals.into_iter().map(|(goal, _)| goal));
         entries.extend(self.store().memories(twin_id, Some(CONTEXT_RECENT), true)?);
         entries.sort_by_key(|entry| entry.seq);
@@ -175,7 +174,10 @@ impl Memory {
     ) -> Result<Vec<twins::Memory>, MemoryError> {
         let mut found = self.ranked_notes(twin_id, query, limit).await?;
         let notes: Vec<MemoryEntry> = found.iter().map(|(note, _)| note.clone()).collect();
-        found.extend(self.earlier_goals(twin_id, query, &notes, limit - notes.len())?);
+        found.extend(
+            self.earlier_goals(twin_id, query, &notes, limit - notes.len())
+                .await?,
+        );
         Ok(found
             .into_iter()
             .map(|(entry, score)| view(entry, Some(score)))
@@ -255,38 +257,33 @@ impl Memory {
     }
 
     /// At most `limit` distinct goals that match `query`, best first, without those that hold one of `notes`.
-    fn earlier_goals(
+    async fn earlier_goals(
         &self,
         twin_id: &str,
         query: &str,
         notes: &[MemoryEntry],
         limit: usize,
     ) -> Result<Vec<Scored>, MemoryError> {
-        let entries = self
-            .store()
-            .memories(twin_id, Some(SEARCHED_HISTORY), true)?;
-        let mut seen = BTreeSet::from([normalized(query)]);
-        let (mut goals, mut index) = (Vec::new(), Bm25::default());
-        for (at, goal) in entries.iter().enumerate() {
-            if goal.kind != MemoryKind::Goal || !seen.insert(normalized(&goal.content)) {
-                continue;
+        let stems = Question::parse(query).stems();
+        let ranked = self.index(twin_id).await?.rank_goals(&stems);
+        let notes: Vec<Fingerprint> = notes.iter().map(Fingerprint::of).collect();
+        let (mut goals, mut seen) = (Vec::new(), BTreeSet::from([normalized(query)]));
+        for (seq, score) in ranked {
+            if goals.len() == limit {
+                break;
             }
-            let next = at.checked_sub(1).and_then(|at| entries.get(at));
-            let has_note = next.is_some_and(|next| {
-                next.kind == MemoryKind::Added && Fingerprint::of(next).is_in(&goal.content)
+            let goal = self.store().memory(twin_id, seq)?;
+            let Some(goal) = goal.filter(|goal| seen.insert(normalized(&goal.content))) else {
+                continue;
+            };
+            let has_note = self.store().memory(twin_id, seq + 1)?.is_some_and(|next| {
+                next.kind == MemoryKind::Added && Fingerprint::of(&next).is_in(&goal.content)
             });
-            if !has_note {
-                index.add_terms(stems(&goal.content));
-                goals.push(goal);
+            if !has_note && !notes.iter().any(|note| note.is_in(&goal.content)) {
+                goals.push((goal, score));
             }
         }
-        let notes: Vec<Fingerprint> = notes.iter().map(Fingerprint::of).collect();
-        let ranked = index.rank(&Question::parse(query).stems()).into_iter();
-        Ok(ranked
-            .filter(|(at, _)| !notes.iter().any(|note| note.is_in(&goals[*at].content)))
-            .take(limit)
-            .map(|(at, score)| (goals[at].clone(), score))
-            .collect())
+        Ok(goals)
     }
 
     /// The notes nearest to `text`, best first; up to three times `most`. Of identical notes only the newest.

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use pagi_api::now_ms;
+use pagi_api::{budget::Kind, now_ms};
 use pagi_didcomm::{
     AnyDid, Content, Fate, Forward, Headers, Limits, Packing, Pickup, Receipt, Unpacked, pack,
     protocols::pickup::{Letter as SealedLetter, Status},
@@ -30,6 +30,9 @@ const MAX_DELIVERY: usize = 256 * 1024;
 const MAX_LETTERS: usize = 50;
 /// Interval between sweeps of expired letters and boxes.
 const SWEEP_PERIOD: Duration = Duration::from_secs(600);
+/// The prefixes of the documents that hold boxes and letters.
+const BOXES: &str = "mail/box/";
+const LETTERS: &str = "mail/letter/";
 
 /// A letter as it is stored.
 #[derive(Serialize, Deserialize)]
@@ -56,6 +59,22 @@ fn leased(value: Value) -> Result<Leased, serde_json::Error> {
     Ok(Leased { lease, by })
 }
 
+/// The change that puts a stored box or letter back into the mailroom; `None` if it cannot be read.
+fn restored(name: &str, value: Value) -> Option<Change> {
+    let Some(place) = name.strip_prefix(LETTERS) else {
+        let Leased { lease, by } = leased(value).ok()?;
+        return Some(Change::Lease {
+            lease,
+            by,
+            instead: None,
+        });
+    };
+    Some(Change::Put {
+        owner: place.split('/').next()?.parse().ok()?,
+        letter: serde_json::from_value::<Stored>(value).ok()?.letter,
+    })
+}
+
 /// A keeper's response to a message addressed to it.
 pub enum Handled {
     /// It is done.
@@ -74,14 +93,16 @@ pub struct MailboxServer {
     store: Store,
     room: Mutex<Mailroom>,
     offers: bool,
+    /// The names of the documents that could not be read at startup.
+    unreadable: Vec<String>,
 }
 
 fn box_name(owner: &Did) -> String {
-    format!("mail/box/{owner}")
+    format!("{BOXES}{owner}")
 }
 
 fn letter_name(owner: &Did, seq: u64) -> String {
-    format!("mail/letter/{owner}/{seq:020}")
+    format!("{LETTERS}{owner}/{seq:020}")
 }
 
 impl MailboxServer {
@@ -91,27 +112,13 @@ impl MailboxServer {
     /// [`StoreError`].
     pub fn open(identity: SigningIdentity, store: Store, offers: bool) -> Result<Self, StoreError> {
         let mut room = Mailroom::new(identity.did().clone(), Quota::default());
-        for (name, value) in store.documents("mail/box/")? {
-            match leased(value) {
-                Ok(Leased { lease, by }) => room.apply(Change::Lease {
-                    lease,
-                    by,
-                    instead: None,
-                }),
-                Err(error) => tracing::warn!(name, %error, "a box cannot be read"),
-            }
-        }
-        for (name, value) in store.documents("mail/letter/")? {
-            let owner = name
-                .split('/')
-                .nth(2)
-                .and_then(|did| did.parse::<Did>().ok());
-            match (owner, serde_json::from_value::<Stored>(value)) {
-                (Some(owner), Ok(stored)) => room.apply(Change::Put {
-                    owner,
-                    letter: stored.letter,
-                }),
-                _ => tracing::warn!(name, "a letter cannot be read"),
+        let mut unreadable = Vec::new();
+        for prefix in [BOXES, LETTERS] {
+            for (name, value) in store.documents(prefix)? {
+                match restored(&name, value) {
+                    Some(change) => room.apply(change),
+                    None => unreadable.push(name),
+                }
             }
         }
         Ok(Self {
@@ -119,7 +126,22 @@ impl MailboxServer {
             store,
             room: Mutex::new(room),
             offers,
+            unreadable,
         })
+    }
+
+    /// Deletes the boxes and letters that could not be read at startup: nobody can ever collect them.
+    async fn delete_unreadable(&self) -> Result<(), StoreError> {
+        let _room = self.room.lock().await;
+        for name in &self.unreadable {
+            // A new letter may have taken the name since.
+            let stored = self.store.document(name)?;
+            if stored.is_some_and(|value| restored(name, value).is_none()) {
+                tracing::warn!(name, "stored mail cannot be read, and is deleted");
+                self.store.write(Batch::new().document_gone(name)).await?;
+            }
+        }
+        Ok(())
     }
 
     /// The node's DID.
@@ -166,7 +188,15 @@ impl MailboxServer {
                 })
                 .document_gone(box_name(owner)),
         };
-        self.store.write(batch).await?;
+        let by = match &change {
+            Change::Lease { by, .. } => Some(by),
+            Change::Put { letter, .. } => letter.by.as_ref(),
+            _ => None,
+        };
+        match by {
+            Some(by) => self.store.write_for(&Kind::Peer.named(by), batch).await?,
+            None => self.store.write(batch).await?,
+        };
         room.apply(change);
         Ok(())
     }
@@ -374,6 +404,9 @@ impl MailboxServer {
 
     /// Periodically removes expired letters and boxes; never returns.
     pub async fn sweep(&self) {
+        if let Err(error) = self.delete_unreadable().await {
+            tracing::warn!(%error, "unreadable mail cannot be cleared away");
+        }
         loop {
             let mut room = self.room.lock().await;
             for change in room.over(now_ms()) {
@@ -389,6 +422,9 @@ impl MailboxServer {
 }
 
 fn failed(error: StoreError) -> Handled {
+    if let StoreError::NoBudget(why) = &error {
+        return Handled::Later(why.to_string());
+    }
     tracing::error!(%error, "the mailroom cannot store");
     Handled::Later("the mailroom cannot store now".to_owned())
 }

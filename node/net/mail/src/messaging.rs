@@ -89,7 +89,7 @@ pub enum ReceiveError {
     /// The rate limit for this sender, or for all senders together, is exceeded.
     #[error("too many messages; try again later")]
     TooMany,
-    /// The inbox is full of unread messages, or the quota for strangers is used up.
+    /// The inbox is full of unread messages, or the quota for strangers or the sender's storage budget is used up.
     #[error("the recipient's inbox is full; try again later")]
     Full,
     /// The node itself failed.

@@ -37,7 +37,8 @@ pub use self::{
 #[dyn_async]
 pub trait Host: Send + Sync + 'static {
     /// Fetches a DAG from `providers` (peer ids or multiaddrs) or anyone else and keeps it durably. Gives its
-    /// bytes on disk, or [`ApiError::TooLarge`] beyond `max_bytes`.
+    /// bytes on disk, or [`ApiError::TooLarge`] beyond `max_bytes`, or [`ApiError::Timeout`] if it
+    /// arrives too slowly.
     async fn hold(&self, root: Cid, providers: &[String], max_bytes: u64) -> Result<u64, ApiError>;
     /// Deletes everything that [`Host::hold`] fetched, completely or partly, except `wanted`.
     async fn release_others(&self, wanted: &[Cid]) -> Result<(), ApiError>;

@@ -33,6 +33,8 @@ const MAX_NAME: usize = 255;
 const TRIES: u32 = 5;
 /// The pause after the first failed fetch, milliseconds; it doubles each time.
 const PAUSE_MS: u64 = 15_000;
+/// How long a friend's fetch runs alone, in milliseconds. Then a second one may start, so the queue moves on.
+const OVERTAKE_MS: u64 = 120_000;
 
 /// An HTTP status and a body.
 pub(crate) type Answer = (u16, Option<Value>);
@@ -60,7 +62,7 @@ struct Pin {
     failed: bool,
     details: Option<String>,
     #[serde(skip)]
-    fetching: bool,
+    fetching_since_ms: Option<u64>,
     #[serde(skip)]
     tries: u32,
     #[serde(skip)]
@@ -72,7 +74,7 @@ impl Pin {
         match &self.held {
             Some((root, _)) if *root == self.root => "pinned",
             _ if self.failed => "failed",
-            _ if self.fetching => "pinning",
+            _ if self.fetching_since_ms.is_some() => "pinning",
             _ => "queued",
         }
     }
@@ -117,6 +119,7 @@ pub(crate) struct Fetch {
     pub(crate) root: String,
     pub(crate) origins: Vec<String>,
     pub(crate) max_bytes: u64,
+    pub(crate) started_ms: u64,
 }
 
 /// See the module documentation.
@@ -256,7 +259,9 @@ impl Service {
     /// The next fetch of each friend that has none running: one at a time keeps the quota exact.
     pub(crate) fn fetches(&self, now_ms: u64) -> Vec<Fetch> {
         let next = |(name, friend): (&String, &Friend)| {
-            if friend.pins.values().any(|pin| pin.fetching) {
+            let mut running = friend.pins.values().filter_map(|pin| pin.fetching_since_ms);
+            let is_young = |since_ms: u64| now_ms.saturating_sub(since_ms) < OVERTAKE_MS;
+            if running.next().is_some_and(is_young) || running.next().is_some() {
                 return None;
             }
             let due = |pin: &&Pin| pin.status() == "queued" && now_ms >= pin.rests_ms;
@@ -268,6 +273,7 @@ impl Service {
                 root: pin.root.clone(),
                 origins: texts(&pin.pin["origins"]),
                 max_bytes: friend.quota.saturating_sub(used),
+                started_ms: now_ms,
             })
         };
         self.friends.iter().filter_map(next).collect()
@@ -282,16 +288,26 @@ impl Service {
     pub(crate) fn fetching(&mut self, fetch: &Fetch) -> bool {
         let friend = self.friends.get_mut(&fetch.friend);
         let pin = friend.and_then(|friend| friend.pins.get_mut(&fetch.created_ms));
-        pin.map(|pin| pin.fetching = true).is_some()
+        pin.map(|pin| pin.fetching_since_ms = Some(fetch.started_ms))
+            .is_some()
     }
 
     /// Records the result of a fetch: the bytes on disk, or the error.
     pub(crate) fn fetched(&mut self, fetch: &Fetch, end: Result<u64, ApiError>, now_ms: u64) {
-        let friend = self.friends.get_mut(&fetch.friend);
-        let Some(pin) = friend.and_then(|friend| friend.pins.get_mut(&fetch.created_ms)) else {
+        let Some(friend) = self.friends.get_mut(&fetch.friend) else {
             return;
         };
-        pin.fetching = false;
+        // Another fetch may have used the quota meanwhile.
+        let used = friend.used(&|other| competes(other, &fetch.root, Some(fetch.created_ms)));
+        let left = friend.quota.saturating_sub(used);
+        let end = end.and_then(|bytes| match bytes <= left {
+            true => Ok(bytes),
+            false => Err(ApiError::TooLarge(format!("{left} bytes are left"))),
+        });
+        let Some(pin) = friend.pins.get_mut(&fetch.created_ms) else {
+            return;
+        };
+        pin.fetching_since_ms = None;
         match end {
             Ok(bytes) => (pin.held, pin.details) = (Some((pin.root.clone(), bytes)), None),
             Err(error) => {

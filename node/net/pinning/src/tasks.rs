@@ -21,12 +21,9 @@ const TICK: Duration = Duration::from_secs(1);
 const BREATH: Duration = Duration::from_millis(20);
 /// The pause after content could not be released.
 const RETRY: Duration = Duration::from_secs(10);
-/// Maximum concurrent fetches for policies; the limit per owner is below. Each friend has one fetch of its own.
+/// Maximum concurrent fetches for policies; the limit per owner is below. Friends have fetches of their own.
 const FETCHES: usize = 4;
 const FETCHES_PER_OWNER: usize = 2;
-/// The base timeout of a fetch, in seconds. One second is added per [`SLOWEST`] bytes.
-const FETCH_S: u64 = 120;
-const SLOWEST: u64 = 32 * 1024;
 /// Maximum number of roots announced in the DHT at startup.
 const ANNOUNCED: usize = 2000;
 
@@ -248,9 +245,7 @@ impl Pinning {
             self.clone().announce(root, matches!(job, Job::Friend(_)));
             Ok(bytes)
         };
-        let limit = Duration::from_secs(FETCH_S + max_bytes / SLOWEST);
-        let slow = |_| Err(ApiError::Timeout("the content comes too slowly".into()));
-        let end = tokio::time::timeout(limit, hold).await.unwrap_or_else(slow);
+        let end: Result<u64, ApiError> = hold.await;
         if let Err(error) = &end {
             tracing::info!(cid = job.root(), %error, "content to be kept was not fetched");
         }

@@ -8,8 +8,12 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use pagi_api::{SureClock, now_ms};
-use pagi_messages::Did;
+use pagi_api::{
+    SureClock,
+    budget::{Kind, Overrun},
+    now_ms,
+};
+use pagi_messages::{Did, wire::MAX_GOSSIP_BYTES};
 use pagi_store::{Batch, LogKey, Store, StoreError};
 use pagi_sync::{Id, Index, Key, Limits, Outcome, Session, Stamp};
 use tokio::{
@@ -47,6 +51,8 @@ const GONE: Duration = Duration::from_secs(120);
 const COMPARES: Duration = Duration::from_secs(600);
 /// How long a peer that was slow and delivered nothing is used only as a last resort.
 const LAST: Duration = Duration::from_secs(600);
+/// How long the messages of an author that is over its storage budget are not fetched, in seconds.
+const BUDGET_PAUSE_S: u64 = 60;
 /// Maximum number of fetched messages validated concurrently.
 const JUDGED_AT_ONCE: usize = 64;
 /// Maximum number of peers tracked.
@@ -239,6 +245,9 @@ impl Task {
                         }
                         self.put(key, data, None);
                     }
+                    None if synced && self.lacks_budget(&key.0) => {
+                        self.index.pause(key.0, BUDGET_PAUSE_S * 1000, now_ms());
+                    }
                     None if synced => {
                         self.counts.sync_refused.one();
                         self.index.refuse(key.0, key.1);
@@ -257,6 +266,13 @@ impl Task {
                 self.meet(swarm);
             }
         }
+    }
+
+    /// Whether a message of `author` may have been refused for want of room, and should be fetched again later.
+    fn lacks_budget(&self, author: &Did) -> bool {
+        let (budgets, peer) = (self.store.budgets(), Kind::Peer.named(author));
+        let is_over = |it: &Overrun| it.party == peer && it.seconds_ago < BUDGET_PAUSE_S;
+        budgets.overruns().iter().any(is_over) || !budgets.reserve().allows(MAX_GOSSIP_BYTES as u64)
     }
 
     // ---- the log ----

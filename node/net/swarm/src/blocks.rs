@@ -1,6 +1,7 @@
 //! Single blocks by CID: storing, fetching over bitswap, pinning.
 
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cid::Cid;
@@ -44,7 +45,34 @@ pub struct StoreCheck {
     pub damaged: Vec<Cid>,
 }
 
+/// Whether a fetched block is stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keep {
+    /// It is stored, unpinned.
+    OnDisk,
+    /// It is only returned: for blocks that another node chose and that may be worthless.
+    No,
+}
+
+/// Checks a block that another node delivered against its CID.
+///
+/// # Errors
+/// [`SwarmError::TooLarge`] beyond 2 MiB, [`SwarmError::Store`] when the bytes do not match the CID.
+pub fn check_block(cid: &Cid, data: &[u8]) -> Result<(), SwarmError> {
+    check_size(data.len(), MAX_RECEIVED_BYTES)?;
+    verify(cid, data).map_err(SwarmError::store)
+}
+
 impl Swarm {
+    /// Sets how many bytes of the disk blocks leave free. Beyond that, storing fails with [`SwarmError::NoRoom`].
+    pub fn set_reserve(&self, bytes: u64) {
+        self.shared.content.reserve.store(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn reserve(&self) -> u64 {
+        self.shared.content.reserve.load(Ordering::Relaxed)
+    }
+
     /// Stores a DAG-CBOR block and returns its CID (version 1, SHA-256). The block, and the pin if
     /// asked for, are on disk when this returns.
     ///
@@ -56,7 +84,8 @@ impl Swarm {
         let cid = dag_cbor_cid(&dag_cbor)?;
         let store = self.store().await?;
         let _gate = self.shared.content.gate.read().await;
-        self.store_block(cid, dag_cbor).await?;
+        // Elections and lessons need small blocks, so these may use half of the reserve.
+        self.write_block(cid, dag_cbor, self.reserve() / 2).await?;
         match pin {
             true => store.pin(&cid).await?,
             false => self.note_fresh(cid),
@@ -70,8 +99,7 @@ impl Swarm {
     /// [`SwarmError::TooLarge`] beyond 2 MiB, [`SwarmError::Store`] when the bytes do not match the CID or
     /// the disk fails, or [`SwarmError::Closed`] after shutdown.
     pub async fn keep_block(&self, cid: &Cid, data: Vec<u8>) -> Result<(), SwarmError> {
-        check_size(data.len(), MAX_RECEIVED_BYTES)?;
-        verify(cid, &data).map_err(SwarmError::store)?;
+        check_block(cid, &data)?;
         let _gate = self.shared.content.gate.read().await;
         self.store_block(*cid, data).await?;
         self.note_fresh(*cid);
@@ -81,15 +109,18 @@ impl Swarm {
     /// Durably stores a block that matches its CID, replacing a damaged copy, and notifies callers waiting
     /// for it.
     pub(crate) async fn store_block(&self, cid: Cid, data: Vec<u8>) -> Result<(), SwarmError> {
+        self.write_block(cid, data, self.reserve()).await
+    }
+
+    async fn write_block(&self, cid: Cid, data: Vec<u8>, reserve: u64) -> Result<(), SwarmError> {
         self.store().await?;
-        let dir = self.blocks_dir();
+        let mut writer = Writer::new(self.blocks_dir(), reserve);
         let writing = tokio::task::spawn_blocking(move || {
-            let mut writer = Writer::new(dir);
             writer.write(&[(cid, data)])?;
             writer.finish()
         });
         let written = writing.await.map_err(SwarmError::store)?;
-        written.map_err(SwarmError::store)?;
+        written.map_err(SwarmError::write)?;
         self.send(Command::Stored { cid }).await
     }
 
@@ -125,6 +156,21 @@ impl Swarm {
         providers: &[String],
         timeout: Duration,
     ) -> Result<Vec<u8>, SwarmError> {
+        self.fetch_block(cid, providers, timeout, Keep::OnDisk)
+            .await
+    }
+
+    /// As [`Swarm::get_block`], but stores a fetched block only if `keep` says so.
+    ///
+    /// # Errors
+    /// As [`Swarm::get_block`].
+    pub async fn fetch_block(
+        &self,
+        cid: &Cid,
+        providers: &[String],
+        timeout: Duration,
+        keep: Keep,
+    ) -> Result<Vec<u8>, SwarmError> {
         let providers = providers
             .iter()
             .map(|p| parse_provider(p))
@@ -156,6 +202,7 @@ impl Swarm {
             never = self.reach_providers(cid, providers) => match never {},
         };
         match fetched {
+            Ok(Ok(Fetched::Bytes(data))) if keep == Keep::No => Ok(data),
             Ok(Ok(Fetched::Bytes(data))) => {
                 self.store_block(*cid, data.clone()).await?;
                 self.note_fresh(*cid);

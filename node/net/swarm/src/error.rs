@@ -109,6 +109,9 @@ pub enum SwarmError {
     /// A record was not put into the DHT.
     #[error("no other node keeps the record: {0}")]
     NotPut(String),
+    /// The disk is full, or only the store's reserve is left of it.
+    #[error("the disk has no room for it: make room, or remove pins and run `pagi ipfs gc`")]
+    NoRoom,
     /// The block store failed.
     #[error("block store: {0}")]
     Store(#[source] Box<dyn std::error::Error + Send + Sync>),
@@ -117,6 +120,15 @@ pub enum SwarmError {
 impl SwarmError {
     pub(crate) fn store(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
         SwarmError::Store(error.into())
+    }
+
+    /// The error for a failed write of blocks.
+    pub(crate) fn write(error: std::io::Error) -> Self {
+        use std::io::ErrorKind::{QuotaExceeded, StorageFull};
+        match error.kind() {
+            StorageFull | QuotaExceeded => Self::NoRoom,
+            _ => Self::store(error),
+        }
     }
 }
 

@@ -86,7 +86,7 @@ mod whereabouts;
 pub use admission::Banned;
 #[doc(hidden)]
 pub use bitswap::message::reread_bitswap;
-pub use blocks::StoreCheck;
+pub use blocks::{Keep, StoreCheck, check_block};
 #[doc(hidden)]
 pub use codec::{read_frame, write_frame};
 pub use config::{DEFAULT_SWARM, FIXED_LIMITS, Rate, SwarmConfig, SwarmLimits, SwarmOptions};
@@ -94,7 +94,7 @@ pub use config::{DEFAULT_SWARM, FIXED_LIMITS, Rate, SwarmConfig, SwarmLimits, Sw
 pub use content::reread;
 pub use content::{
     Added, BlockSource, Collected, ContentError, DagLimits, Entry, EntryKind, EntryTarget,
-    Imported, NewEntry, Pin, raw_cid,
+    Imported, NewEntry, Pin, collect_stopped, raw_cid,
 };
 pub use error::SwarmError;
 pub use handle::{Published, Swarm};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use pagi_messages::{ArtifactStatus, EventType};
 use pagi_store::{
-    AuditRecord, Batch, EventFilter, Role, Store, StoreError, StoreLimits, ToolRecord,
+    AuditRecord, Batch, EventFilter, MemoryKind, Role, Store, StoreError, StoreLimits, ToolRecord,
 };
 use proptest::prelude::*;
 use serde_json::json;
@@ -114,7 +114,7 @@ impl Model {
 fn add(batch: Batch, op: &Op) -> Batch {
     match op {
         Op::Twin(n, v) => batch.twin(twin(NAMES[*n], TS, *v)),
-        Op::Memory(n, v) => batch.memory(NAMES[*n], Role::User, v, TS),
+        Op::Memory(n, v) => batch.memory_of_kind(MemoryKind::Goal, NAMES[*n], Role::User, v, TS),
         Op::Event(n, k) => batch.event(event(KINDS[*k], "test", json!(null)).about_twin(NAMES[*n])),
         Op::Audit(v) => batch.audit(AuditRecord::new(TS, v.to_string(), "act", "allowed")),
         Op::Allow(n, t, v) => batch.allow(NAMES[*n], NAMES[*t], *v),

@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, f64::consts::PI};
 
 use pagi_messages::{ArtifactReason, ArtifactStatus};
 use pagi_store::{
-    AuditRecord, Batch, EmotionRecord, MAX_RECORD_BYTES, Role, Store, StoreError, StoreLimits,
-    ToolRecord,
+    AuditRecord, Batch, EmotionRecord, MAX_RECORD_BYTES, MemoryKind, Role, Store, StoreError,
+    StoreLimits, ToolRecord,
 };
 use serde_json::{Value, json};
 use tempfile::tempdir;
@@ -74,7 +74,7 @@ async fn memories_are_each_twins_own_and_in_order() {
 }
 
 #[tokio::test]
-async fn memories_beyond_the_limit_go_oldest_first() {
+async fn goals_beyond_the_limit_go_oldest_first_and_notes_stay() {
     let dir = tempdir().unwrap();
     let limits = StoreLimits {
         max_memories_per_twin: 3,
@@ -85,11 +85,11 @@ async fn memories_beyond_the_limit_go_oldest_first() {
         .append_memory("other", Role::User, "stays", TS)
         .await
         .unwrap();
-    for number in 1..=5 {
-        store
-            .append_memory("t", Role::User, number.to_string(), TS)
-            .await
-            .unwrap();
+    let note = Batch::new().memory("t", Role::User, "a note", TS);
+    store.write(note).await.unwrap();
+    for _ in 2..=6 {
+        let goal = Batch::new().memory_of_kind(MemoryKind::Goal, "t", Role::User, "a goal", TS);
+        store.write(goal).await.unwrap();
     }
     let kept: Vec<u64> = store
         .memories("t", None, false)
@@ -97,8 +97,8 @@ async fn memories_beyond_the_limit_go_oldest_first() {
         .iter()
         .map(|entry| entry.seq)
         .collect();
-    assert_eq!(kept, [3, 4, 5]);
-    assert_eq!(store.memory_count("t").unwrap(), 3);
+    assert_eq!(kept, [1, 4, 5, 6]);
+    assert_eq!(store.memory_count("t").unwrap(), 4);
     assert_eq!(store.memory_count("other").unwrap(), 1);
 }
 

@@ -37,7 +37,7 @@ use axum::{
     },
 };
 use futures::{Stream, StreamExt};
-use pagi_api::{ApiError, Node, Thing};
+use pagi_api::{ApiError, Node, Thing, access::Right};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -180,13 +180,17 @@ impl Routes {
 
 fn unguarded(api: Api, for_phones: bool) -> (Router, Vec<&'static str>) {
     let only = |needs| from_fn_with_state(needs, authorize);
+    let metered = from_fn_with_state(api.clone(), crate::budget::meter);
     let mut open = Vec::new();
     let mut router = Router::new();
     for (path, handler) in crate::web::routes(for_phones) {
         open.push(path);
         router = router.route(path, handler);
     }
-    for route in table() {
+    for mut route in table() {
+        if route.needs.rights.contains(&Right::Ask) {
+            route.handler = route.handler.route_layer(metered.clone());
+        }
         if !route.open {
             router = router.route(route.path, route.handler.route_layer(only(route.needs)));
         } else if !for_phones {
@@ -200,7 +204,9 @@ fn unguarded(api: Api, for_phones: bool) -> (Router, Vec<&'static str>) {
     for path in crate::a2a::PATHS.into_iter().filter(|_| !for_phones) {
         a2a = a2a.route(
             path,
-            axum::routing::any(crate::a2a::serve).layer(only(Needs::ASK)),
+            axum::routing::any(crate::a2a::serve)
+                .layer::<_, Infallible>(metered.clone())
+                .layer(only(Needs::ASK)),
         );
     }
     let router = router

@@ -2,22 +2,38 @@
 
 use std::sync::{MutexGuard, PoisonError};
 
-use pagi_api::now_ms;
+use pagi_api::{budget::Kind, now_ms};
 use pagi_election::ElectionMessage;
 use pagi_messages::{Coordination, Did, Event, EventType, Verified, event::from_unix_ms};
 use pagi_playbook::canary;
+use pagi_store::{Batch, StoreError};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
 use super::{Hive, clocks, outcomes};
 use crate::{
-    election,
+    catchup, election,
     error::HiveError,
     inbox::{self, Judgement, Rejection},
     library,
     ports::Topic,
 };
+
+/// Bytes of a message's key in the sync log.
+const LOG_KEY_BYTES: u64 = 96;
+/// Bytes that the MO logs when it refuses an artifact.
+const REFUSAL_BYTES: u64 = 1024;
+
+/// Bytes that accepting a message stores, apart from its event.
+fn logged_bytes(message: &Coordination, data: &[u8]) -> u64 {
+    let entry = data.len() as u64 + LOG_KEY_BYTES;
+    match message {
+        Coordination::ArtifactPublished { .. } => entry + REFUSAL_BYTES,
+        message if catchup::is_kept(message) => entry,
+        _ => 0,
+    }
+}
 
 impl Hive {
     /// Handles a gossip message. Returns the verdict for gossipsub.
@@ -118,7 +134,8 @@ impl Hive {
         self.act_on(message, from, data, now).await
     }
 
-    /// Acts on a message, whether it arrived by gossip or by sync.
+    /// Acts on a message, whether it arrived by gossip or by sync. One that its author has no storage budget
+    /// for is an error, so it is neither logged nor forwarded.
     pub(crate) async fn act_on(
         &self,
         message: Verified<Coordination>,
@@ -126,7 +143,31 @@ impl Hive {
         data: &[u8],
         now: u64,
     ) -> Result<(), HiveError> {
-        let command = match message.body().clone() {
+        let (budgets, peer) = (self.inner.store.budgets(), Kind::Peer.named(&from));
+        let logged = logged_bytes(message.body(), data);
+        if logged > 0 {
+            budgets.charge(&peer, logged).map_err(StoreError::from)?;
+        }
+        let acted = self
+            .carry_out(message.body().clone(), from, data, now)
+            .await;
+        acted.inspect_err(|_| budgets.refund(&peer, logged))
+    }
+
+    /// Logs an event that the node `from` caused, within that node's storage budget.
+    pub(super) async fn log_for(&self, from: &Did, event: Event) -> Result<(), StoreError> {
+        let (peer, batch) = (Kind::Peer.named(from), Batch::new().event(event));
+        self.inner.store.write_for(&peer, batch).await.map(drop)
+    }
+
+    async fn carry_out(
+        &self,
+        message: Coordination,
+        from: Did,
+        data: &[u8],
+        now: u64,
+    ) -> Result<(), HiveError> {
+        let command = match message {
             Coordination::TwinOnline(presence) => {
                 return self.twin_heard(&from, presence, data, now).await;
             }
@@ -139,16 +180,13 @@ impl Hive {
                 if let EventType::Custom(_) = event_type {
                     let mut event = self.event(event_type, payload).about(from.to_string());
                     event.id = id.chars().take(128).collect();
-                    self.inner.store.append_event(event).await?;
+                    self.log_for(&from, event).await?;
                 }
                 return Ok(());
             }
             Coordination::TaskBroadcast { task, .. } => {
                 let event = self.event(EventType::TaskBroadcast, json!({"task": task}));
-                self.inner
-                    .store
-                    .append_event(event.about(from.to_string()))
-                    .await?;
+                self.log_for(&from, event.about(from.to_string())).await?;
                 return Ok(());
             }
             Coordination::NodeOnline { heads, .. } => {

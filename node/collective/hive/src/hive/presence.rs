@@ -12,6 +12,7 @@ use pagi_messages::{
     Coordination, Did, EventType, TwinPresence, Verified, content::to_dag_cbor,
     wire::MAX_CLOCK_SKEW_MS,
 };
+use pagi_store::StoreError;
 use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
@@ -179,10 +180,14 @@ impl Hive {
         if known {
             self.author_heard(&twin, from, heard_ms);
         }
-        if new {
-            self.inner.store.append_event(event).await?;
+        if !new {
+            return Ok(());
         }
-        Ok(())
+        match self.log_for(from, event).await {
+            // The twin is known without the event.
+            Ok(()) | Err(StoreError::NoBudget(_)) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Announces this node and its twins: when a peer turns up, when a twin changes, and from time to

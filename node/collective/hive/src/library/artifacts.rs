@@ -17,6 +17,7 @@ use serde_json::json;
 use super::{
     Done, Library, REFUSALS, REJECTED, Review, Waiting,
     backlog::Stage,
+    budget::Unstored,
     offered::{self, Offered},
 };
 use crate::{
@@ -24,7 +25,7 @@ use crate::{
     error::HiveError,
     fetch_queue::Offer,
     gates::{self, Refused},
-    quota::{BYTES_PER_HOUR, HOUR_MS},
+    quota::HOUR_MS,
 };
 
 /// Maximum number of artifacts per node that wait for the next revision.
@@ -225,11 +226,11 @@ impl Library {
 
     /// As MO, fetches an announced artifact.
     pub(super) fn fetch_artifact(&mut self, cid: Cid, sources: Vec<Did>) {
-        let content = self.content.clone();
+        let content = Unstored(self.content.clone());
         let state = self.snapshot.borrow().state.clone();
         self.beside(async move {
             let providers: Vec<String> = sources.iter().flat_map(Did::peer_id).collect();
-            let result = match bundle::get(content.as_ref(), &cid, &providers).await {
+            let result = match bundle::get(&content, &cid, &providers).await {
                 Ok(bytes) => bundle::open_artifact(&cid, &bytes, None, &state)
                     .map(|artifact| (Box::new(artifact), bytes)),
                 Err(error) => Err(error),
@@ -347,12 +348,6 @@ impl Library {
         self.backlog.resolve(|one| !still_waits(&one.artifact));
     }
 
-    /// Charges `bytes` to the hourly budget of a node of `author`. Returns whether the budget allowed it.
-    fn may_add(&mut self, author: &Did, bytes: usize) -> bool {
-        let homes: Vec<Did> = self.authors().homes(author).cloned().collect();
-        self.allowance.take(&homes, bytes, now_ms())
-    }
-
     /// Why another node's artifact needs manual review, if it does.
     pub(super) fn is_for_a_person(&self, artifact: &Verified<Artifact>) -> Option<ReviewCause> {
         if !artifact.body().delta.set.is_empty() {
@@ -408,10 +403,8 @@ impl Library {
 
 /// The refusal for an artifact whose node has used up its hourly budget.
 fn over_budget() -> Refused {
-    let reason = format!(
-        "its node has added {} KiB of artifacts within an hour, and offers it again in an hour",
-        BYTES_PER_HOUR / 1024
-    );
+    let reason =
+        "the MO has no budget left for its node's artifacts; it is offered again in an hour";
     Refused {
         relative: true,
         ..Refused::new(Gate::Budget, reason)

@@ -14,7 +14,8 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::{
-    AUTHORS, Done, HEADS, Library, MAX_NOTED, artifacts::record, reconcile::Joining, snapshot,
+    AUTHORS, Done, HEADS, Library, MAX_NOTED, artifacts::record, budget::Unstored,
+    reconcile::Joining, snapshot,
 };
 use crate::{
     authors::Authors,
@@ -67,11 +68,13 @@ impl Library {
         let (content, known) = (self.content.clone(), self.known.clone());
         let state = self.snapshot.borrow().state.clone();
         let (standing, ethics) = (self.standing(), self.ethics.clone());
+        let is_catching_up = self.catching_up.is_some();
         self.beside(async move {
+            let unstored = Unstored(content.clone());
             let office = standing.office.clone();
             let providers: Vec<String> = sources.iter().flat_map(Did::peer_id).collect();
             let quest = Quest {
-                content: content.as_ref(),
+                content: &unstored,
                 providers: &providers,
                 known: &known,
                 state: &state,
@@ -84,6 +87,14 @@ impl Library {
                 if let Belief::NotYet(why) = belief {
                     return Err(BundleError::NotYet(why));
                 }
+                // A long history does not fit in memory, so that of the MO is stored as it arrives.
+                let quest = match is_catching_up && !matches!(belief, Belief::Probation) {
+                    true => Quest {
+                        content: content.as_ref(),
+                        ..quest
+                    },
+                    false => quest,
+                };
                 Ok::<_, BundleError>((quest.fetch(&head).await?, belief))
             };
             let result = tokio::time::timeout(FETCH_PATIENCE, fetch).await;
@@ -101,8 +112,14 @@ impl Library {
             head,
             sources,
             office,
-            result,
+            mut result,
         } = fetched;
+        if let Ok((bundle, _)) = &mut result
+            && !self.fit_to_budget(bundle)
+        {
+            self.heads.postpone(&head, now_ms());
+            return Ok(());
+        }
         match result {
             // The office changed during the fetch, and a new MO may back a different head.
             Ok(_) if !self.is_in_office(office.as_ref()) => {
@@ -329,11 +346,15 @@ impl Library {
             let merged = added.iter().flat_map(|one| &one.revision.body().merged);
             self.write_counted(batch, merged).await?;
             self.install(dag);
+            for (payer, bytes) in &bundle.costs {
+                payer.bill(*bytes);
+            }
         }
         if bundle.more {
             self.heads.again(&head, now_ms());
             return Ok(());
         }
+        self.catching_up = None;
         self.heads.forget(&head);
         self.common.remove(&head);
         self.say_heads();

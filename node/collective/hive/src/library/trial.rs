@@ -292,13 +292,13 @@ impl Library {
         };
         part.fetching = true;
         let (offer, mo) = (part.offer.clone(), part.office.mo.clone());
-        let content = self.content.clone();
+        let content = super::budget::Unstored(self.content.clone());
         let state = self.snapshot.borrow().state.clone();
         let providers: Vec<String> = mo.peer_id().into_iter().collect();
         self.beside(async move {
             let mut artifacts = Vec::new();
             for cid in &offer.artifacts {
-                let got = bundle::get(content.as_ref(), cid, &providers).await;
+                let got = bundle::get(&content, cid, &providers).await;
                 match got.and_then(|bytes| bundle::open_artifact(cid, &bytes, None, &state)) {
                     Ok(artifact) => artifacts.push((*cid, artifact)),
                     Err(error) => tracing::debug!(%cid, %error, "not tried"),

@@ -108,7 +108,7 @@ impl PagiNode {
                 "only DAG-CBOR documents can be shown (bafyrei…)",
             ));
         }
-        let bytes = blocks::fetch(&self.swarm, &cid, &[], FETCH_TIME)
+        let bytes = blocks::fetch(&self.swarm, &cid, &[], FETCH_TIME, pagi_swarm::Keep::OnDisk)
             .await
             .map_err(|error| match error {
                 SwarmError::Timeout => ApiError::Timeout(error.to_string()),

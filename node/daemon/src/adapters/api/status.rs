@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use pagi_api::{
-    ApiError, now_text,
+    ApiError,
+    budget::DiskView,
+    disk::Disk,
+    now_text,
     swarm::{KnownTwin, NodeInfo, Peer, SwarmView},
     twins::Twin,
 };
@@ -18,6 +21,7 @@ use crate::adapters::reach;
 
 impl PagiNode {
     pub(super) async fn glance(&self) -> Result<NodeInfo, ApiError> {
+        let reserve = self.store.budgets().reserve();
         Ok(NodeInfo {
             peer_id: self.swarm.peer_id().to_owned(),
             did: self.identity.did().to_string(),
@@ -35,6 +39,11 @@ impl PagiNode {
                 .filter(|peer| peer.admitted)
                 .count(),
             bootstrap: self.bootstrap.clone(),
+            disk: DiskView {
+                free_bytes: Disk::of(&reserve.dir).map(|disk| disk.free),
+                reserve_bytes: reserve.bytes,
+                over_budget: self.store.budgets().overruns(),
+            },
             inference: self.mind.engine().to_string(),
             inference_url: self.mind.engine().server_url().map(str::to_owned),
             keys: if self.mind.keys().is_encrypted() {

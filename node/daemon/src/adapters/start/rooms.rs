@@ -45,6 +45,10 @@ impl<'a> Base<'a> {
     ) -> Result<(Self, KeyStore), CliError> {
         let store = Store::open(data_dir)
             .map_err(|error| cannot("the store", &error, &store_advice(&error)))?;
+        let storage = &config.storage;
+        store
+            .budgets()
+            .enforce(storage.rates(), storage.reserve(data_dir));
         // Check before a key is generated: a lost key must not be replaced.
         lost_keys::missing(data_dir, &store)?;
         let keys = passphrase::open_keys(data_dir, &config.passphrase)?;
@@ -97,6 +101,7 @@ impl<'a> Base<'a> {
             };
             cannot("the network", &error, next)
         })?;
+        swarm.set_reserve(self.store.budgets().reserve().bytes);
         reach::enforce_bans(&self.store, &swarm)
             .await
             .map_err(|error| cannot("the bans", &error, "restore the store from a backup"))?;

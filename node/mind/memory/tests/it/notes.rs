@@ -5,6 +5,7 @@ use pagi_api::{
     twins::{AppendMemory, EntryKind},
 };
 use pagi_memory::{FORGET, MemoryError};
+use pagi_store::{Batch, Role};
 
 use crate::{Rig, TWIN};
 
@@ -120,4 +121,22 @@ async fn scripts_without_spaces_are_found_and_reach_the_context() {
         .await
         .unwrap();
     assert!(context.iter().any(|entry| entry.content == goal));
+}
+
+#[tokio::test]
+async fn the_first_of_20_000_notes_is_found() {
+    const FIRST: &str = "The spare key is under the blue flowerpot.";
+    let rig = Rig::new().await;
+    rig.note(FIRST).await;
+    let more = (1..20_000).fold(Batch::new(), |batch, n| {
+        batch.memory(
+            TWIN,
+            Role::User,
+            format!("Parcel {n} came."),
+            "2026-01-01T00:00:00Z",
+        )
+    });
+    rig.store.write(more).await.unwrap();
+    assert_eq!(rig.recall("Where is the spare key?").await, [FIRST]);
+    assert_eq!(rig.search("flowerpot", 5).await, [FIRST]);
 }

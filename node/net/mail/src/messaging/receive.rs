@@ -2,6 +2,7 @@
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use pagi_api::{
+    budget::{Kind, Party},
     messages::{Contacts, MessageReceipt},
     now_ms, now_text,
 };
@@ -70,7 +71,7 @@ impl Mail {
         let mut keys = Vec::new();
         let carrier = carrier.name();
         let mut outcome = match self.throttle(|throttle| throttle.admit_any(carrier, now_ms())) {
-            true => self.receive(packed, &mut keys).await,
+            true => self.receive(packed, carrier, &mut keys).await,
             false => Err(ReceiveError::TooMany),
         };
         if let (Some(carrier), Err(ReceiveError::Malformed(_))) = (carrier, &outcome) {
@@ -96,6 +97,7 @@ impl Mail {
     async fn receive(
         &self,
         packed: &str,
+        carrier: Option<&str>,
         keys: &mut Vec<SigningIdentity>,
     ) -> Result<MessageReceipt, ReceiveError> {
         let now = now_ms();
@@ -111,7 +113,7 @@ impl Mail {
             let Some((twin, identity)) = self.addressee(&twins, &to)? else {
                 continue;
             };
-            let taken = self.take_in(&twin, &identity, packed, now).await;
+            let taken = self.take_in(&twin, &identity, packed, carrier, now).await;
             match taken {
                 Ok(taken) if receipt.is_none() => {
                     receipt = Some(taken);
@@ -132,6 +134,7 @@ impl Mail {
         twin: &TwinRecord,
         identity: &SigningIdentity,
         packed: &str,
+        carrier: Option<&str>,
         now_ms: u64,
     ) -> Result<MessageReceipt, ReceiveError> {
         let now_s = now_ms / 1000;
@@ -194,14 +197,16 @@ impl Mail {
         if let Some(outgoing) = answer.outgoing {
             batch = batch.outgoing(outgoing);
         }
-        let stored = self.store_received(batch, from, known, now_ms).await?;
+        let party = payer_of(from, known, carrier);
+        let stored = self
+            .store_received(batch, &party, from, known, now_ms)
+            .await?;
         if answers {
             self.inner.outbox.notify_one();
         }
         if answer.research {
-            for message in stored {
-                self.start_research(message);
-            }
+            let start = async { stored.into_iter().for_each(|it| self.start_research(it)) };
+            self.store().budgets().payer(party).run(start).await;
         }
         Ok(taken)
     }
@@ -226,6 +231,7 @@ impl Mail {
     async fn store_received(
         &self,
         batch: Batch,
+        party: &Party,
         from: Option<&str>,
         known: bool,
         now_ms: u64,
@@ -233,7 +239,7 @@ impl Mail {
         if !known && !self.throttle(|throttle| throttle.admit_new(from, now_ms)) {
             return Err(ReceiveError::Full);
         }
-        let written = self.store().write(batch).await;
+        let written = self.store().write_for(party, batch).await;
         if !known && written.is_err() {
             self.throttle(|throttle| throttle.not_stored(from));
         }
@@ -241,7 +247,9 @@ impl Mail {
             Ok(outcome) => Ok(outcome.messages),
             Err(StoreError::Duplicate { .. }) => Err(ReceiveError::Replayed),
             Err(StoreError::Stale { .. }) => Err(ReceiveError::Malformed("e.m.req.time".into())),
-            Err(StoreError::Full { table: "inbox", .. }) => Err(ReceiveError::Full),
+            Err(StoreError::Full { table: "inbox", .. } | StoreError::NoBudget(_)) => {
+                Err(ReceiveError::Full)
+            }
             Err(StoreError::Invalid { .. }) => Err(ReceiveError::Malformed("e.m.msg".into())),
             Err(error) => Err(MailError::from(error).into()),
         }
@@ -314,6 +322,15 @@ impl Mail {
         let judged = tokio::task::spawn_blocking(move || gate.judge(Subject::Text(&text))).await;
         // This only fails when the node shuts down.
         judged.map_err(|_| ReceiveError::TooMany)
+    }
+}
+
+/// Whose storage budget a message counts against. A stranger's key costs nothing, so its carrier pays.
+fn payer_of(from: Option<&str>, known: bool, carrier: Option<&str>) -> Party {
+    let from = from.unwrap_or("anonymous");
+    match known {
+        true => Kind::Contact.named(from),
+        false => Kind::Peer.named(format_args!("{:.128}", carrier.unwrap_or(from))),
     }
 }
 

@@ -196,3 +196,16 @@ fn what_breaks_the_specification_is_refused() {
     assert_eq!(it.call_as("anna's", "DELETE /pins", json!({})).0, 405);
     assert_eq!(it.call_as("anna's", "GET /twins", json!({})).0, 404);
 }
+
+#[test]
+fn a_long_fetch_is_overtaken_and_both_together_keep_the_quota() {
+    let mut it = Fixture::new();
+    let pins = ["long", "short", "next"].map(|name| it.post("/pins", json!({"cid": cid(name)})));
+    let long = it.service.fetches(0).remove(0);
+    assert!(it.service.fetching(&long));
+    assert_eq!(it.service.fetches(OVERTAKE_MS - 1), []);
+    it.fetch(Ok(60));
+    assert_eq!(it.get(&pins[1])["status"], "pinned");
+    it.service.fetched(&long, Ok(60), 0);
+    assert_eq!(it.get(&pins[0])["status"], "failed");
+}

@@ -10,6 +10,9 @@
 //! thrown out. Prints one JSON document: the share of the honest messages that arrived at the other
 //! honest nodes, the memory of the honest process before and at most, what the nodes counted, and what
 //! the attackers sent.
+//!
+//! With `--victim MULTIADDR --network NAME --twin DID` it attacks a whole node on loopback instead: see
+//! [`storage`].
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -21,6 +24,7 @@ mod attack;
 #[allow(dead_code, reason = "the tests use more of it")]
 #[path = "../../tests/it/attacker.rs"]
 mod attacker;
+mod storage;
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -30,7 +34,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use libp2p::identity::Keypair;
-use pagi_messages::SigningIdentity;
+use pagi_messages::{Did, SigningIdentity};
 use pagi_swarm::{LOG_FILTER, Swarm, SwarmConfig, start};
 use serde_json::{Value, json};
 
@@ -48,6 +52,10 @@ struct Options {
     spam: u64,
     attacks: Vec<String>,
     victims: Vec<String>,
+    /// The name in the topics of the attacked node's swarm.
+    network: String,
+    /// A twin of the attacked node.
+    twin: Option<Did>,
 }
 
 fn options() -> Options {
@@ -60,6 +68,8 @@ fn options() -> Options {
         spam: 10_000,
         attacks: attack::ALL.iter().map(ToString::to_string).collect(),
         victims: Vec::new(),
+        network: pagi_swarm::DEFAULT_SWARM.into(),
+        twin: None,
     };
     let mut args = std::env::args().skip(1);
     while let Some(flag) = args.next() {
@@ -76,6 +86,8 @@ fn options() -> Options {
             "--spam" => options.spam = number(),
             "--attacks" => options.attacks = value.split(',').map(String::from).collect(),
             "--victim" => options.victims.push(value),
+            "--network" => options.network = value,
+            "--twin" => options.twin = Some(value.parse().expect("a DID")),
             other => panic!("{other} is not an option"),
         }
     }
@@ -90,6 +102,9 @@ async fn main() {
         .with_writer(std::io::stderr)
         .init();
     let options = options();
+    if let Some(twin) = &options.twin {
+        return println!("{}", storage::all(&options, twin).await);
+    }
     match options.victims.is_empty() {
         true => println!("{}", defend(options).await),
         false => println!("{}", attack::all(options).await),

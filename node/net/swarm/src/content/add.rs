@@ -3,8 +3,6 @@
 //! Three concurrent stages, joined by short queues, read a file, chunk and hash it, and write it. Blocks go
 //! to disk in batches while the rest still arrives. The call returns when everything is durable.
 
-use std::path::PathBuf;
-
 use cid::Cid;
 use futures::{Stream, StreamExt};
 use pagi_api::content::CidProfile;
@@ -60,10 +58,10 @@ impl Swarm {
     /// Adds a file from the stream `body`, chunked and linked according to `profile`. With `pin` (which
     /// holds an optional name) the whole file is pinned. Without it, the file lasts until the first
     /// [`Swarm::collect_garbage`] after ten minutes. Everything is durable when this returns; on failure,
-    /// blocks already written are left to garbage collection.
+    /// the blocks that it wrote are removed.
     ///
     /// # Errors
-    /// [`ContentError::BrokenOff`] when `body` fails, [`SwarmError::Store`] when the disk does, or
+    /// [`ContentError::BrokenOff`] when `body` fails, [`SwarmError::NoRoom`], [`SwarmError::Store`], or
     /// [`SwarmError::Closed`] after shutdown.
     pub async fn add_file<S, E>(
         &self,
@@ -75,24 +73,32 @@ impl Swarm {
         S: Stream<Item = Result<Vec<u8>, E>> + Send,
         E: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        let _gate = self.shared.content.gate.read().await;
+        let gate = self.shared.content.gate.read().await;
         self.store().await?;
         let (pieces, cut) = mpsc::channel(PIECES);
         let (batches, written) = mpsc::channel(BATCHES);
         let cutter = tokio::task::spawn_blocking(move || cut_up(cut, profile, &batches));
-        let writer = write_batches(self.blocks_dir(), written);
-        let mut body = std::pin::pin!(body);
-        while let Some(piece) = body.next().await {
-            let piece = piece.map_err(|error| ContentError::BrokenOff(error.into()))?;
-            if pieces.send(Some(piece)).await.is_err() {
-                break; // The writer failed and says why.
+        let read = async move {
+            let mut body = std::pin::pin!(body);
+            while let Some(piece) = body.next().await {
+                let piece = piece.map_err(|error| ContentError::BrokenOff(error.into()))?;
+                if pieces.send(Some(piece)).await.is_err() {
+                    break; // The writer failed and says why.
+                }
             }
-        }
-        let _ = pieces.send(None).await;
-        let written = writer.await?;
-        let made = cutter.await.map_err(ContentError::store)?;
-        let (top, root) = made.ok_or_else(|| ContentError::store("the file was not cut"))?;
-        self.seal(top, root, written, pin).await
+            let _ = pieces.send(None).await;
+            Ok::<(), ContentError>(())
+        };
+        let (read, (new, written)) = tokio::join!(read, self.write_batches(written));
+        let added = async {
+            let written = read.and(written)?;
+            let made = cutter.await.map_err(ContentError::store)?;
+            let (top, root) = made.ok_or_else(|| ContentError::store("the file was not cut"))?;
+            self.seal(top, root, written, pin).await
+        };
+        let added = added.await;
+        drop(gate);
+        self.undo_on_error(added, new).await
     }
 
     /// Makes a folder of content that is here already.
@@ -106,7 +112,7 @@ impl Swarm {
         profile: CidProfile,
         pin: Option<Option<String>>,
     ) -> Result<Added, ContentError> {
-        let _gate = self.shared.content.gate.read().await;
+        let gate = self.shared.content.gate.read().await;
         let mut made: Vec<Made> = Vec::new();
         let mut links = Vec::with_capacity(entries.len());
         for entry in entries {
@@ -126,7 +132,7 @@ impl Swarm {
             .pop()
             .ok_or_else(|| ContentError::store("a folder without a block"))?;
         let (batches, written) = mpsc::channel(BATCHES);
-        let writer = write_batches(self.blocks_dir(), written);
+        let writer = self.write_batches(written);
         let mut rest = made.into_iter().peekable();
         while rest.peek().is_some() {
             let batch: Vec<Made> = rest.by_ref().take(BATCH).collect();
@@ -135,8 +141,31 @@ impl Swarm {
             }
         }
         drop(batches);
-        let written = writer.await?;
-        self.seal(top, root, written, pin).await
+        let (new, written) = writer.await;
+        let added = async { self.seal(top, root, written?, pin).await }.await;
+        drop(gate);
+        self.undo_on_error(added, new).await
+    }
+
+    /// Starts writing batches in the background. When the channel closes, makes them durable. Also gives the
+    /// blocks that are new, whether it succeeds or not.
+    pub(super) fn write_batches(
+        &self,
+        mut batches: mpsc::Receiver<Vec<Made>>,
+    ) -> impl Future<Output = (Vec<Cid>, Result<Written, ContentError>)> + use<> {
+        let mut writer = Writer::new(self.blocks_dir(), self.reserve());
+        let writing = tokio::task::spawn_blocking(move || {
+            let written = std::iter::from_fn(|| batches.blocking_recv())
+                .try_for_each(|batch| writer.write(&batch));
+            let new = std::mem::take(&mut writer.added);
+            (new, written.and_then(|()| writer.finish()))
+        });
+        async move {
+            match writing.await {
+                Ok((new, written)) => (new, written.map_err(|it| SwarmError::write(it).into())),
+                Err(error) => (Vec::new(), Err(ContentError::store(error))),
+            }
+        }
     }
 
     /// Size in bytes of a local block plus the sizes that its links claim.
@@ -214,22 +243,4 @@ fn cut_up(
     let root = made.pop()?;
     batches.blocking_send(made).ok()?;
     Some((top, root))
-}
-
-/// Starts writing batches in the background. When the channel closes, makes them durable.
-pub(super) fn write_batches(
-    dir: PathBuf,
-    mut batches: mpsc::Receiver<Vec<Made>>,
-) -> impl Future<Output = Result<Written, ContentError>> {
-    let writing = tokio::task::spawn_blocking(move || {
-        let mut writer = Writer::new(dir);
-        while let Some(batch) = batches.blocking_recv() {
-            writer.write(&batch)?;
-        }
-        writer.finish()
-    });
-    async move {
-        let written = writing.await.map_err(ContentError::store)?;
-        written.map_err(ContentError::store)
-    }
 }

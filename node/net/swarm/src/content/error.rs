@@ -17,6 +17,9 @@ pub enum ContentError {
         /// The block.
         cid: Cid,
     },
+    /// Content arrives at less than 32 KiB a second.
+    #[error("the content comes too slowly")]
+    Slow,
     /// A folder has no such entry.
     #[error("the folder {folder} has no entry {name:?}")]
     NoEntry {

@@ -2,18 +2,19 @@
 
 use std::collections::{HashMap, HashSet};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use cid::Cid;
 use serde::Serialize;
 
 use super::error::ContentError;
+use super::hold::holds_folder;
 use super::walk::links;
 use super::{dagpb::RAW, pins};
 use crate::error::SwarmError;
 use crate::handle::Swarm;
-use crate::store::{State, block_file, v1};
+use crate::store::{BLOCKS, State, Store, block_file, store_dir, v1};
 
 /// How long a newly stored or fetched block is kept without a pin: the caller may be about to pin it, or to
 /// put it into a folder.
@@ -38,6 +39,19 @@ pub struct Collected {
     pub fresh: u64,
     /// Blocks that pinned content needs and that are not here.
     pub missing: u64,
+}
+
+/// Which blocks a collection may remove.
+#[derive(Clone, Copy)]
+pub(super) enum Sweep<'a> {
+    /// All but the fresh ones.
+    All,
+    /// The fresh ones too.
+    Unpinned,
+    /// Those below these holds, which then protect nothing.
+    Released(&'a [Cid]),
+    /// These.
+    Only(&'a [Cid]),
 }
 
 /// What was stored or fetched lately.
@@ -92,14 +106,46 @@ impl Swarm {
     /// [`ContentError::Damaged`] when a block that must be kept cannot be read, so that nothing is
     /// known of what is below it; nothing is removed then.
     pub async fn collect_garbage(&self, keep: &[Cid]) -> Result<Collected, ContentError> {
-        self.collect(keep, None).await
+        self.collect(keep, Sweep::All).await
     }
 
-    /// Collects garbage. With `released`, those holds protect nothing, and only their blocks are removed.
+    /// As [`Swarm::collect_garbage`], but also removes what was stored or fetched in the last ten minutes.
+    ///
+    /// # Errors
+    /// As [`Swarm::collect_garbage`].
+    pub async fn collect_unpinned(&self, keep: &[Cid]) -> Result<Collected, ContentError> {
+        self.collect(keep, Sweep::Unpinned).await
+    }
+
+    /// If `outcome` is an error, removes the `new` blocks that nothing else needs by now. While other content is
+    /// being added, which may share them, that is done in the background.
+    pub(super) async fn undo_on_error<T>(
+        &self,
+        outcome: Result<T, ContentError>,
+        new: Vec<Cid>,
+    ) -> Result<T, ContentError> {
+        if outcome.is_ok() || new.is_empty() {
+            return outcome;
+        }
+        let swarm = self.clone();
+        let undo = pagi_api::spawn(async move {
+            loop {
+                match swarm.collect(&[], Sweep::Only(&new)).await {
+                    Ok(_) => return,
+                    Err(ContentError::Busy) => {}
+                    Err(error) => return tracing::warn!(%error, "a failed add left blocks behind"),
+                }
+            }
+        });
+        let _ = tokio::time::timeout(PATIENCE, undo).await;
+        outcome
+    }
+
+    /// Removes those blocks of `sweep` that nothing needs.
     pub(super) async fn collect(
         &self,
         keep: &[Cid],
-        released: Option<&[Cid]>,
+        sweep: Sweep<'_>,
     ) -> Result<Collected, ContentError> {
         let end = Instant::now() + PATIENCE;
         // Poll instead of queueing: a writer queued on the gate would block every call that stores content.
@@ -117,14 +163,14 @@ impl Swarm {
         let mut roots: Vec<Cid> = self.roots().await?.iter().map(|pin| pin.cid).collect();
         roots.extend(keep);
         for root in roots {
-            collected.missing += self.mark(root, &mut marked, true).await?;
+            collected.missing += mark(&store, root, &mut marked, true).await?;
         }
         let mut below_released = HashSet::new();
         for root in self.holds().await? {
             // A held DAG may still be downloading, so nothing counts as missing.
-            match released.is_some_and(|released| released.contains(&root)) {
-                true => self.mark(root, &mut below_released, false).await?,
-                false => self.mark(root, &mut marked, false).await?,
+            match matches!(sweep, Sweep::Released(released) if released.contains(&root)) {
+                true => mark(&store, root, &mut below_released, false).await?,
+                false => mark(&store, root, &mut marked, false).await?,
             };
         }
         // Marked last: a marked block is not walked, and one of these may also be below a root.
@@ -135,37 +181,27 @@ impl Swarm {
         }
         for (root, at) in self.dropped_dags() {
             let mut below = HashSet::new();
-            self.mark(root, &mut below, false).await?;
+            mark(&store, root, &mut below, false).await?;
             if let Ok(mut fresh) = self.shared.content.fresh.lock() {
                 fresh.forget(&below, at);
             }
         }
-        for fresh in self.fresh_cids() {
+        let fresh = match sweep {
+            Sweep::Unpinned => Vec::new(),
+            _ => self.fresh_cids(),
+        };
+        for fresh in fresh {
             // Blocks missing below a fresh block may still be downloading.
-            self.mark(fresh, &mut marked, false).await?;
+            mark(&store, fresh, &mut marked, false).await?;
         }
         collected.fresh = (marked.len() - needed) as u64;
 
-        let blocks = match released {
-            Some(_) => below_released.into_iter().collect(),
-            None => store.blocks().await?,
+        let blocks = match sweep {
+            Sweep::Released(_) => below_released.into_iter().collect(),
+            Sweep::Only(blocks) => blocks.to_vec(),
+            Sweep::All | Sweep::Unpinned => store.blocks().await?,
         };
-        let mut doomed = Vec::new();
-        for cid in blocks {
-            match marked.contains(&v1(&cid)) {
-                true => collected.kept += 1,
-                false => doomed.push(cid),
-            }
-        }
-        let dir = self.blocks_dir();
-        let removed = tokio::task::spawn_blocking(move || remove(dir, doomed));
-        let (removed, bytes) = removed
-            .await
-            .map_err(ContentError::store)?
-            .map_err(ContentError::store)?;
-        collected.removed = removed;
-        collected.bytes = bytes;
-        Ok(collected)
+        remove_unmarked(self.blocks_dir(), blocks, &marked, collected).await
     }
 
     fn dropped_dags(&self) -> HashMap<Cid, Instant> {
@@ -178,41 +214,6 @@ impl Swarm {
         fresh.map_or_else(|_| Vec::new(), |mut fresh| fresh.list(Instant::now()))
     }
 
-    /// Marks the local blocks at and below `root`. Returns the number of missing blocks.
-    async fn mark(
-        &self,
-        root: Cid,
-        marked: &mut HashSet<Cid>,
-        needed: bool,
-    ) -> Result<u64, ContentError> {
-        let store = self.store().await?;
-        let (mut open, mut missing) = (vec![root], 0);
-        while let Some(cid) = open.pop() {
-            if !marked.insert(v1(&cid)) {
-                continue;
-            }
-            // An identity CID is its own block, and may have links.
-            if cid.hash().code() == 0 {
-                open.extend(links(&cid, cid.hash().digest()).unwrap_or_default());
-                continue;
-            }
-            if cid.codec() == RAW {
-                if needed && !store.contains(&cid).await.unwrap_or(false) {
-                    missing += 1;
-                }
-                continue;
-            }
-            match store.read(&cid).await? {
-                // A codec that is not known here has no links that could be followed.
-                State::Good(data) => open.extend(links(&cid, &data).unwrap_or_default()),
-                State::Missing => missing += 1,
-                State::Damaged if needed => return Err(ContentError::Damaged(cid)),
-                State::Damaged => {}
-            }
-        }
-        Ok(missing)
-    }
-
     /// The pins of whole DAGs.
     pub(super) async fn roots(&self) -> Result<Vec<pins::Pin>, SwarmError> {
         let dir = pins::folder(&self.shared.store_dir);
@@ -221,6 +222,75 @@ impl Swarm {
             .map_err(SwarmError::store)?
             .map_err(SwarmError::store)
     }
+}
+
+/// Collects the garbage of a node that is not running: every block that is not at or below a pin or a hold.
+///
+/// # Errors
+/// [`SwarmError::InUse`] if a node runs in `data_dir`; otherwise as [`Swarm::collect_garbage`].
+pub async fn collect_stopped(data_dir: &Path) -> Result<Collected, ContentError> {
+    let dir = store_dir(data_dir);
+    let store = Store::open(&dir).await?;
+    let (mut collected, mut marked) = (Collected::default(), HashSet::new());
+    for pin in pins::list(&pins::folder(&dir)).map_err(ContentError::store)? {
+        collected.missing += mark(&store, pin.cid, &mut marked, true).await?;
+    }
+    let holds = pins::list(&holds_folder(&dir)).map_err(ContentError::store)?;
+    // The playbook's blocks are pinned one by one; following their links also keeps what they refer to.
+    for root in holds.iter().map(|hold| hold.cid).chain(store.pins().await?) {
+        mark(&store, root, &mut marked, false).await?;
+    }
+    remove_unmarked(dir.join(BLOCKS), store.blocks().await?, &marked, collected).await
+}
+
+/// Marks the local blocks at and below `root`. Returns the number of missing blocks.
+async fn mark(
+    store: &Store,
+    root: Cid,
+    marked: &mut HashSet<Cid>,
+    needed: bool,
+) -> Result<u64, ContentError> {
+    let (mut open, mut missing) = (vec![root], 0);
+    while let Some(cid) = open.pop() {
+        if !marked.insert(v1(&cid)) {
+            continue;
+        }
+        // An identity CID is its own block, and may have links.
+        if cid.hash().code() == 0 {
+            open.extend(links(&cid, cid.hash().digest()).unwrap_or_default());
+            continue;
+        }
+        if cid.codec() == RAW {
+            if needed && !store.contains(&cid).await.unwrap_or(false) {
+                missing += 1;
+            }
+            continue;
+        }
+        match store.read(&cid).await? {
+            // A codec that is not known here has no links that could be followed.
+            State::Good(data) => open.extend(links(&cid, &data).unwrap_or_default()),
+            State::Missing => missing += 1,
+            State::Damaged if needed => return Err(ContentError::Damaged(cid)),
+            State::Damaged => {}
+        }
+    }
+    Ok(missing)
+}
+
+async fn remove_unmarked(
+    dir: PathBuf,
+    blocks: Vec<Cid>,
+    marked: &HashSet<Cid>,
+    mut collected: Collected,
+) -> Result<Collected, ContentError> {
+    let (kept, doomed): (Vec<Cid>, Vec<Cid>) = blocks
+        .into_iter()
+        .partition(|cid| marked.contains(&v1(cid)));
+    collected.kept = kept.len() as u64;
+    let removed = tokio::task::spawn_blocking(move || remove(dir, doomed)).await;
+    let removed = removed.map_err(ContentError::store)?;
+    (collected.removed, collected.bytes) = removed.map_err(ContentError::store)?;
+    Ok(collected)
 }
 
 fn remove(dir: PathBuf, doomed: Vec<Cid>) -> io::Result<(u64, u64)> {

@@ -1,15 +1,22 @@
 //! Holds: DAGs that are kept for others. They are separate from the user's pins, so that removing one never
 //! removes the other. Their blocks are deleted as soon as they are released.
 
-use std::{collections::HashSet, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::HashSet,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use cid::Cid;
 use futures::future::join_all;
 use pagi_macros::dyn_async;
 use pagi_messages::Did;
+use tokio::time::{Instant, timeout_at};
 
 use super::{
     error::ContentError,
+    gc::Sweep,
     pins,
     walk::{BlockSource, Blocks, DagLimits},
 };
@@ -19,6 +26,9 @@ use crate::{config::parse_peer, error::SwarmError, handle::Swarm};
 const PAGE: u64 = 4096;
 /// Longest wait for one block.
 const BLOCK_TIME: Duration = Duration::from_secs(30);
+/// The base timeout for a whole DAG. One second is added for each [`SLOWEST`] bytes that have arrived.
+const BASE_TIME: Duration = Duration::from_secs(120);
+const SLOWEST: u64 = 32 * 1024;
 /// Timeout for looking up a node's addresses, and for dialling it.
 const FIND_TIME: Duration = Duration::from_secs(3);
 
@@ -38,7 +48,7 @@ impl Swarm {
     /// a failure the blocks already fetched stay held until [`Swarm::release_holds`].
     ///
     /// # Errors
-    /// As [`Swarm::pin_dag`]; [`ContentError::Limit`] beyond `max_bytes`.
+    /// As [`Swarm::pin_dag`]; [`ContentError::Limit`] beyond `max_bytes`; [`ContentError::Slow`].
     pub async fn hold_dag(
         &self,
         root: Cid,
@@ -76,7 +86,7 @@ impl Swarm {
             return Ok(());
         }
         // The blocks first: after a crash the holds still say what is to be removed.
-        self.collect(keep, Some(&released)).await?;
+        self.collect(keep, Sweep::Released(&released)).await?;
         let dir = self.holds_dir();
         let remove = move || {
             let mut roots = released.iter();
@@ -126,20 +136,72 @@ impl Swarm {
     }
 
     fn holds_dir(&self) -> PathBuf {
-        self.shared.store_dir.join("holds")
+        holds_folder(&self.shared.store_dir)
     }
 }
 
-/// Reads a whole DAG and gives the bytes it takes on disk.
+pub(super) fn holds_folder(store_dir: &Path) -> PathBuf {
+    store_dir.join("holds")
+}
+
+/// Reads a whole DAG and gives the bytes it takes on disk. The time allowed grows with the bytes that have
+/// arrived, not with `limit`, so a sender that trickles is given up on soon.
 async fn measure(source: Arc<dyn BlockSource>, root: Cid, limit: u64) -> Result<u64, ContentError> {
     let mut blocks = Blocks::new(source, DagLimits::default(), root);
     let mut bytes = 0;
-    while let Some((_, data)) = blocks.next().await? {
+    let start = Instant::now();
+    loop {
+        let deadline = start + BASE_TIME + Duration::from_secs(bytes / SLOWEST);
+        let next = timeout_at(deadline, blocks.next()).await;
+        let Some((_, data)) = next.map_err(|_| ContentError::Slow)?? else {
+            return Ok(bytes);
+        };
         bytes += (data.len() as u64).max(1).next_multiple_of(PAGE);
         if bytes + blocks.waiting() * PAGE > limit {
             let what = "bytes on disk";
             return Err(ContentError::Limit { what, limit });
         }
     }
-    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashMap;
+
+    use super::{super::dagpb::cid_of, *};
+
+    /// Delivers one block every twenty seconds.
+    struct Trickle(HashMap<Cid, Vec<u8>>);
+
+    #[dyn_async]
+    impl BlockSource for Trickle {
+        async fn block(&self, cid: &Cid) -> Result<Vec<u8>, SwarmError> {
+            tokio::time::sleep(Duration::from_secs(20)).await;
+            Ok(self.0[cid].clone())
+        }
+    }
+
+    /// Fetches a chain of twenty blocks of `size` bytes under a limit of 5 GB.
+    async fn fetch_chain(size: usize) -> Result<u64, ContentError> {
+        use ipld_core::ipld::Ipld;
+        const DAG_CBOR: u64 = 0x71;
+        let (mut blocks, mut root) = (HashMap::new(), None);
+        for _ in 0..20 {
+            let node = [
+                Ipld::Bytes(vec![0; size]),
+                root.map_or(Ipld::Null, Ipld::Link),
+            ];
+            let data = serde_ipld_dagcbor::to_vec(&Ipld::List(node.into())).unwrap();
+            let cid = cid_of(DAG_CBOR, &data);
+            blocks.insert(cid, data);
+            root = Some(cid);
+        }
+        measure(Arc::new(Trickle(blocks)), root.unwrap(), 5_000_000_000).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_trickle_is_given_up_on_whatever_the_quota_and_a_steady_sender_is_not() {
+        assert!(matches!(fetch_chain(10).await, Err(ContentError::Slow)));
+        assert!(fetch_chain(700_000).await.is_ok());
+    }
 }

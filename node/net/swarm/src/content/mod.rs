@@ -27,13 +27,13 @@ mod walk;
 pub(crate) mod wire;
 pub(crate) mod writer;
 
-use std::sync::Mutex;
+use std::sync::{Mutex, atomic::AtomicU64};
 
 use tokio::sync::RwLock;
 
 pub use self::add::{Added, EntryTarget, NewEntry};
 pub use self::error::ContentError;
-pub use self::gc::Collected;
+pub use self::gc::{Collected, collect_stopped};
 pub use self::pins::Pin;
 pub use self::read::{Entry, EntryKind};
 pub use self::transfer::Imported;
@@ -52,4 +52,6 @@ pub(crate) struct State {
     pub(crate) gate: RwLock<()>,
     /// What was stored or fetched lately.
     pub(crate) fresh: Mutex<gc::Fresh>,
+    /// Bytes of the disk that blocks leave free.
+    pub(crate) reserve: AtomicU64,
 }

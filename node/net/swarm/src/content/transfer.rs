@@ -9,7 +9,6 @@ use pagi_macros::dyn_async;
 use serde::Serialize;
 use tokio::sync::mpsc;
 
-use super::add::write_batches;
 use super::build::Made;
 use super::car::{self, Part};
 use super::error::ContentError;
@@ -186,7 +185,7 @@ impl Swarm {
 
     /// Imports a CAR (version 1 or 2). Every block is checked against its CID. With `pin` every root is pinned,
     /// which requires all its blocks to be in the CAR or the store. Durable when this returns; on failure,
-    /// blocks before the error may have been stored, unpinned.
+    /// the blocks that it wrote are removed, except those of roots that are pinned by then.
     ///
     /// # Errors
     /// [`ContentError::Car`] for an invalid or damaged CAR, [`SwarmError::NotFound`] when something below a
@@ -230,10 +229,18 @@ impl Swarm {
             drop(batches);
             Ok::<Imported, ContentError>(whole.imported())
         };
-        let (imported, stored) = tokio::join!(read, write_batches(self.blocks_dir(), written));
-        let imported = imported?;
-        stored?;
+        let (imported, (new, stored)) = tokio::join!(read, self.write_batches(written));
         drop(gate);
+        // A failed write comes first: it also makes the CAR look cut short.
+        let kept = async { self.keep_roots(stored.and(imported)?, pin).await }.await;
+        self.undo_on_error(kept, new).await
+    }
+
+    async fn keep_roots(
+        &self,
+        imported: Imported,
+        pin: Option<Option<String>>,
+    ) -> Result<Imported, ContentError> {
         for root in &imported.roots {
             match &pin {
                 Some(name) => {

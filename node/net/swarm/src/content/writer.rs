@@ -11,6 +11,9 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use cid::Cid;
+use pagi_api::disk::Reserve;
+
 use crate::store::{shard, v1};
 
 use super::build::Made;
@@ -33,6 +36,9 @@ pub(crate) struct Written {
 #[derive(Debug)]
 pub(crate) struct Writer {
     dir: PathBuf,
+    reserve: Reserve,
+    /// The blocks that this writer added, for removal if the whole fails.
+    pub(crate) added: Vec<Cid>,
     touched: BTreeSet<PathBuf>,
     made_dirs: bool,
     written: Written,
@@ -45,9 +51,14 @@ struct Temporary {
 }
 
 impl Writer {
-    /// A writer into the block store `dir`.
-    pub(crate) fn new(dir: PathBuf) -> Self {
+    /// A writer into the block store `dir` that leaves `reserve` bytes of the disk free.
+    pub(crate) fn new(dir: PathBuf, reserve: u64) -> Self {
         Writer {
+            reserve: Reserve {
+                dir: dir.clone(),
+                bytes: reserve,
+            },
+            added: Vec::new(),
             dir,
             touched: BTreeSet::new(),
             made_dirs: false,
@@ -88,6 +99,10 @@ impl Writer {
                 self.touched.insert(folder);
                 continue;
             }
+            if !self.reserve.allows(data.len() as u64) {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            self.added.push(*cid);
             if !folder.is_dir() {
                 fs::create_dir_all(&folder)?;
                 self.made_dirs = true;
@@ -176,7 +191,7 @@ mod tests {
     fn each_block_is_written_once_and_a_damaged_one_again() {
         let dir = tempfile::tempdir().unwrap();
         let write = |blocks: &[Made]| {
-            let mut writer = Writer::new(dir.path().to_owned());
+            let mut writer = Writer::new(dir.path().to_owned(), 0);
             writer.write(blocks).unwrap();
             writer.finish().unwrap()
         };
@@ -208,7 +223,7 @@ mod tests {
         let (cid, _) = &made[4];
         let path = dir.path().join(shard(cid)).join(format!("{cid}.data"));
         fs::create_dir_all(&path).unwrap();
-        let mut writer = Writer::new(dir.path().to_owned());
+        let mut writer = Writer::new(dir.path().to_owned(), 0);
         assert!(writer.write(&made).is_err());
         let left: Vec<_> = fs::read_dir(dir.path())
             .unwrap()
