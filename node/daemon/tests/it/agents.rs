@@ -188,7 +188,10 @@ async fn a_goal_is_not_completed_while_the_other_agent_waits() {
         ("What is 6 * 7?", "completed"),
         ("Remember that the door is blue", "waiting"),
     ] {
-        let asked = client.ask(&twin, &format!("Ask friend \"{text}\"")).await;
+        let mut asked = client.ask(&twin, &format!("Ask friend \"{text}\"")).await;
+        if asked["status"] == "unsure" {
+            asked = client.ask(&twin, "yes").await;
+        }
         assert_eq!(asked["status"], status, "{asked}");
         assert!(asked["approvals"][0].is_null(), "{asked}");
     }

@@ -303,10 +303,7 @@ async fn a_flood_of_wants_does_not_keep_honest_nodes_from_talking() {
     flood.await.unwrap();
     let block = crate::support::dag_cbor(&[3; 400]);
     let cid = honest.swarm.put_block(block.clone(), true).await.unwrap();
-    let got = victim
-        .swarm
-        .get_block(&cid, &[honest.id()], Duration::from_secs(30))
-        .await;
+    let got = victim.swarm.get_block(&cid, &[honest.id()], DEADLINE).await;
     assert_eq!(got.unwrap(), block);
     assert!(attacker.is_connected() || is_banned(&victim, &attacker).await);
 }

@@ -4,14 +4,13 @@ use std::collections::HashMap;
 use std::io;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use pagi_macros::dyn_async;
 use pagi_messages::{Did, SigningIdentity};
 use pagi_swarm::{Resolver, SwarmOptions};
 
 use crate::attacker::{Attacker, put_value, send};
-use crate::support::{Node, acquainted, node, node_opt, node_with, until};
+use crate::support::{DEADLINE, Node, acquainted, node, node_opt, node_with, until};
 
 /// A resolver with answers of the test's own, which may change.
 #[derive(Default)]
@@ -125,10 +124,8 @@ async fn of_a_list_of_many_nodes_each_is_dialled_at_its_own_addresses() {
     acquainted(&b, &c).await;
 }
 
-const SEARCH: Duration = Duration::from_secs(5);
-
 async fn resolved(node: &Node, did: &Did) -> Option<pagi_swarm::Whereabouts> {
-    node.swarm.resolve(did, SEARCH).await.unwrap()
+    node.swarm.resolve(did, DEADLINE).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

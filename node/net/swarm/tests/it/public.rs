@@ -12,7 +12,7 @@ use libp2p::{PeerId, SwarmBuilder, autonat, identify, kad, noise, tcp, yamux};
 use pagi_swarm::{Reach, SwarmError, SwarmOptions, start_with};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::support::{Node, acquainted, config, node_opt, until};
+use crate::support::{DEADLINE, Node, acquainted, config, node_opt, until};
 
 #[derive(NetworkBehaviour)]
 struct Serving {
@@ -176,7 +176,7 @@ async fn content_is_announced_and_found_in_the_public_dht() {
     server.orders.send(Order::Have(key)).await.unwrap();
     // It carries orders out one after the other.
     server.who(&theirs).await;
-    let found = a.swarm.find_providers(&theirs, Duration::from_secs(20));
+    let found = a.swarm.find_providers(&theirs, DEADLINE);
     assert_eq!(found.await.unwrap(), [server.peer.to_string()]);
 }
 

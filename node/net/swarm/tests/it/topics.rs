@@ -30,13 +30,16 @@ async fn made_up_topics_are_no_news_and_are_not_kept() {
     let mut stream = attacker.gossip().await.unwrap();
     for round in 0..40 {
         // More at once than are taken, then as many as are, then long ones.
-        let (count, long) = [(3000, 1), (200, 1), (20, 10_000)][round % 3];
+        let (count, long) = [(600, 1), (200, 1), (20, 700)][round % 3];
         let topics = (0..count).map(|n| format!("{round}-{n}-{}", "x".repeat(long)));
         send(&mut stream, &subscriptions(topics)).await.unwrap();
     }
     // Through the same stream, behind all that: a topic that is one.
     let known = subscriptions(std::iter::once(TOPIC.to_owned()));
     send(&mut stream, &known).await.unwrap();
+    // gossipsub reads no further than a packet with more than 16 KiB of subscriptions.
+    let too_many = subscriptions((0..3000).map(|n| format!("made-up-{n}")));
+    let _ = send(&mut stream, &too_many).await;
 
     let b = node_with(191, &a).await;
     b.swarm.subscribe(TOPIC).await.unwrap();

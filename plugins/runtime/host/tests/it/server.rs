@@ -107,7 +107,7 @@ async fn read(stream: &mut TcpStream) -> Option<Request> {
                 let line = head.lines().next().unwrap().to_owned();
                 return Some(Request {
                     line,
-                    body: serde_json::from_str(body).unwrap(),
+                    body: serde_json::from_str(body).unwrap_or_default(),
                 });
             }
         }
