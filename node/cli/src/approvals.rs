@@ -162,7 +162,15 @@ fn wanted(call: &Approval) -> String {
     for place in &call.effect.touches {
         text.push_str(&format!("\n     can touch: {}", line(place)));
     }
-    if call.after_outside_text {
+    for question in &call.names {
+        text.push_str(&format!("\n     {}", render::warn(&line(&question.text))));
+    }
+    if let Some(case) = &call.lesson {
+        text.push_str(&format!(
+            "\n     careful: a lesson of the swarm ({}) chose this tool",
+            line(case)
+        ));
+    } else if call.after_outside_text {
         text.push_str("\n     careful: the model wants this after reading text that others wrote");
     }
     for (name, value) in call.parameters.as_object().into_iter().flatten() {
@@ -280,6 +288,12 @@ pub async fn prompt(prompt: &str) -> anyhow::Result<String> {
     Ok(line(prompt).await?.unwrap_or_default())
 }
 
+/// Asks a question at the terminal. Only a clear yes counts.
+pub async fn confirm(question: &str) -> anyhow::Result<bool> {
+    let typed = prompt(&format!("{question} [y/N] ")).await?;
+    Ok(read(&typed) == Some(Answer::Once))
+}
+
 /// As [`prompt`]; `None` at the end of the input.
 pub async fn line(prompt: &str) -> anyhow::Result<Option<String>> {
     type Reading = tokio::task::JoinHandle<std::io::Result<Option<String>>>;
@@ -362,6 +376,8 @@ mod tests {
             origin: Origin::User,
             after_outside_text: false,
             effect: Default::default(),
+            names: Vec::new(),
+            lesson: None,
             question: None,
             id: 3,
             twin_id: "t".into(),

@@ -31,7 +31,7 @@ pub fn missing(data_dir: &Path, store: &Store) -> Result<(), CliError> {
     }
     for twin in store.list_twins().map_err(|error| unread(&error))? {
         let file = keys.join("twins").join(format!("{}.key", twin.twin_id));
-        if !file.exists() {
+        if !file.exists() && !pagi_identity::was_removed(&file) {
             return Err(lost(&file, format!("a twin here is {}", twin.did)));
         }
     }

@@ -1,5 +1,6 @@
 //! `pagi msg`.
 
+pub(crate) mod names;
 mod research;
 
 use clap::{Args, Subcommand};
@@ -15,7 +16,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 
-use self::research::{declined, exchange, unanswered};
+use self::{
+    names::did_of,
+    research::{declined, exchange, unanswered},
+};
 use super::{CliError, Context, select::TwinArg};
 use crate::{
     client::{Client, encode, event_data},
@@ -45,7 +49,7 @@ pub enum MsgCommand {
     },
     /// Take no more messages of a DID
     Block {
-        /// The DID
+        /// The DID, or a name
         did: String,
         /// Take them again
         #[arg(long)]
@@ -55,7 +59,7 @@ pub enum MsgCommand {
     },
     /// Answer research questions of a DID
     Allow {
-        /// The DID
+        /// The DID, or a name
         did: String,
         /// Answer them no longer
         #[arg(long)]
@@ -68,6 +72,8 @@ pub enum MsgCommand {
         #[command(flatten)]
         twin: TwinArg,
     },
+    /// List the names that stand for keys, bind one or drop one
+    Names(names::NamesArgs),
     /// List the messages a twin received, the newest last
     Inbox(InboxArgs),
     /// List what became of the messages a twin sent, the newest last
@@ -83,8 +89,8 @@ pub enum MsgCommand {
 /// `pagi msg send`.
 #[derive(Debug, Args)]
 pub struct SendArgs {
-    /// The recipient's DID: a did:key, did:peer, did:jwk or did:web
-    #[arg(value_name = "DID")]
+    /// The recipient's name, or its DID: a did:key, did:peer, did:jwk or did:web
+    #[arg(value_name = "TO")]
     to: String,
     /// The text of a basic message
     #[arg(required_unless_present = "body")]
@@ -119,8 +125,8 @@ pub struct SendArgs {
 /// `pagi msg ask`.
 #[derive(Debug, Args)]
 pub struct AskArgs {
-    /// The twin's DID; it must allow you (`pagi msg allow` there)
-    #[arg(value_name = "DID")]
+    /// The twin's name or DID; it must allow you (`pagi msg allow` there)
+    #[arg(value_name = "TO")]
     to: String,
     /// The question
     #[arg(required = true)]
@@ -180,6 +186,7 @@ pub async fn msg(command: MsgCommand, ctx: &Context) -> anyhow::Result<()> {
             watch(&client, &twin.twin_id, ctx).await
         }
         MsgCommand::Block { did, undo, twin } => {
+            let did = did_of(&client, &twin.resolve(&client).await?.twin_id, did, ctx).await?;
             let change = ChangeContacts {
                 block: if undo { vec![] } else { vec![did.clone()] },
                 unblock: if undo { vec![did] } else { vec![] },
@@ -188,6 +195,7 @@ pub async fn msg(command: MsgCommand, ctx: &Context) -> anyhow::Result<()> {
             change_contacts(&client, &twin, change, ctx).await
         }
         MsgCommand::Allow { did, undo, twin } => {
+            let did = did_of(&client, &twin.resolve(&client).await?.twin_id, did, ctx).await?;
             let change = ChangeContacts {
                 allow: if undo { vec![] } else { vec![did.clone()] },
                 disallow: if undo { vec![did] } else { vec![] },
@@ -201,6 +209,7 @@ pub async fn msg(command: MsgCommand, ctx: &Context) -> anyhow::Result<()> {
             let contacts: Contacts = client.get(&path).await?;
             ctx.show(&contacts, || listed(&contacts))
         }
+        MsgCommand::Names(args) => names::names(&client, args, ctx).await,
         MsgCommand::Inbox(args) => inbox(&client, args, ctx).await,
         MsgCommand::Sent { limit, twin } => {
             let twin = twin.resolve(&client).await?;
@@ -414,7 +423,7 @@ async fn send_message(client: &Client, args: SendArgs, ctx: &Context) -> anyhow:
     }
     let twin = twin.resolve(client).await?;
     let request = SendMessage {
-        to_did: to,
+        to_did: did_of(client, &twin.twin_id, to, ctx).await?,
         to_url: url,
         msg_type: kind,
         body: body.unwrap_or(Value::String(text)),
@@ -440,9 +449,10 @@ async fn ask_message(client: &Client, args: AskArgs, ctx: &Context) -> anyhow::R
         twin,
     } = args;
     let twin = twin.resolve(client).await?;
+    let to_did = did_of(client, &twin.twin_id, to, ctx).await?;
     let deadline = OffsetDateTime::now_utc().unix_timestamp() + wait as i64;
     let request = SendMessage {
-        to_did: to,
+        to_did,
         msg_type: Some(PROPOSE.to_owned()),
         body: json!({"question": question.join(" "), "deadline": deadline}),
         ..SendMessage::default()

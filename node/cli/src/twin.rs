@@ -11,7 +11,8 @@ use super::{
     select,
 };
 use crate::{
-    client::encode,
+    approvals::{can_ask, confirm},
+    client::{Client, encode},
     render::{self, Table},
 };
 
@@ -56,6 +57,14 @@ pub enum TwinCommand {
         #[arg(value_name = "KEY=VALUE", required = true)]
         changes: Vec<Pair>,
     },
+    /// Remove a twin for good, with its key, notes, schedules, messages and all else that is its
+    Remove {
+        /// Its id or the first letters of it, its DID or its name
+        id: String,
+        /// Do not ask first
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 /// Runs a `pagi twin` command.
@@ -97,7 +106,28 @@ pub async fn twin(command: TwinCommand, ctx: &Context) -> anyhow::Result<()> {
             let twin: Twin = client.patch(&path, &changes).await?;
             ctx.show(&twin, || show(&twin))
         }
+        TwinCommand::Remove { id, yes } => remove(&client, &id, yes, ctx).await,
     }
+}
+
+async fn remove(client: &Client, id: &str, yes: bool, ctx: &Context) -> anyhow::Result<()> {
+    let twin = select::find(client, Some(id)).await?;
+    let called = match select::name(&twin) {
+        "" => format!("the twin {}", twin.twin_id),
+        name => format!("the twin {} ({})", render::clean_line(name), twin.twin_id),
+    };
+    let what = format!("{called} for good, with its key, notes, files, schedules and messages");
+    if !yes && !can_ask(ctx) {
+        let cause = format!("this would remove {what}");
+        return Err(CliError::usage(cause, "say that you mean it with --yes").into());
+    }
+    if !yes && !confirm(&format!("Remove {what}?")).await? {
+        let next = "`pagi twin state TWIN status=paused` lets a twin rest instead";
+        return Err(CliError::new("nothing was removed", next).into());
+    }
+    let path = format!("/twins/{}", encode(&twin.twin_id));
+    let removed: Twin = client.delete(&path).await?;
+    ctx.show(&removed, || format!("{called} is removed"))
 }
 
 fn first_state(

@@ -6,6 +6,7 @@
 
 mod backup;
 mod change;
+mod removal;
 pub mod rotation;
 pub mod vault;
 
@@ -20,6 +21,7 @@ use pagi_messages::SigningIdentity;
 use zeroize::Zeroizing;
 
 pub use self::backup::{Backup, BackupTwin};
+pub use self::removal::was_removed;
 use self::vault::{MAX_SEALED_BYTES, Passphrase, Vault, VaultError};
 
 /// The file of the vault.

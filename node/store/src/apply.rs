@@ -42,6 +42,7 @@ fn apply_op(
         PreparedOp::Remove { table, key } => {
             txn.open_table(table.definition())?.remove(key.as_str())?;
         }
+        PreparedOp::RemoveTwin(twin_id) => crate::removal::remove_twin(txn, twin_id)?,
         PreparedOp::RemoveTool(name) => {
             if remove_tool(txn, name)? {
                 outcome.removed_tools.push(name.clone());

@@ -103,6 +103,13 @@ impl Batch {
         self.with(Op::Twin(record))
     }
 
+    /// Removes a twin with its memory, emotion, grants, messages and events, and blanks the details of its audit
+    /// records. Its documents and tools are not touched. `event` is logged first and must not name the twin as its
+    /// `twin_id`: the next sequence number is derived from the newest event.
+    pub fn remove_twin(self, twin_id: impl Into<String>, event: Event) -> Self {
+        self.event(event).with(Op::RemoveTwin(twin_id.into()))
+    }
+
     /// Appends something to be remembered to a twin's memory, with a fresh id. `ts` is RFC 3339.
     pub fn memory(
         self,

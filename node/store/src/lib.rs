@@ -35,6 +35,7 @@ mod outsiders;
 mod paid;
 mod read;
 mod record;
+mod removal;
 pub mod store;
 mod swarms;
 pub mod synced;

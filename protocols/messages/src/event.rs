@@ -44,6 +44,7 @@ event_types! {
     GoalReceived => "goal_received", "A goal reached a twin.";
     TwinRegistered => "twin_registered", "A twin was made.";
     TwinStateUpdated => "twin_state_updated", "A twin's state changed.";
+    TwinRemoved => "twin_removed", "A twin was removed.";
     WorkingMemoryAppended => "working_memory_appended", "A memory entry was added.";
     ContextBuilt => "context_built", "A context was built for a goal.";
     InferenceRequested => "inference_requested", "A model was asked.";

@@ -55,6 +55,9 @@ pub struct Skill {
 pub trait Host: Send + Sync + 'static {
     /// All twins known. The first one answers at `/a2a`, if it is of this node.
     async fn agents(&self) -> Result<Vec<Agent>, ApiError>;
+    /// The DID that the twin `twin_id` of this node has bound `name` to; `None` if no twin goes by that name.
+    /// [`ApiError::Conflict`] if other nodes announce the name and the user has not bound it.
+    async fn bound_did(&self, twin_id: &str, name: &str) -> Result<Option<String>, ApiError>;
     /// What a twin can do.
     async fn skills(&self, agent: &Agent) -> Result<Vec<Skill>, ApiError>;
     /// Whether goals go to a model that can use earlier turns of a conversation.

@@ -80,6 +80,15 @@ impl Server {
         self.stop.cancel();
     }
 
+    /// Ends and deletes the tasks of a twin of this node.
+    ///
+    /// # Errors
+    /// [`ApiError::Internal`] if the store fails.
+    pub async fn remove_twin(&self, twin_id: &str) -> Result<(), ApiError> {
+        let removed = self.tasks.remove_twin(twin_id).await;
+        removed.map_err(ApiError::internal)
+    }
+
     fn drive(&self, key: String) {
         let Some(server) = self.this.upgrade() else {
             return;
@@ -102,14 +111,39 @@ impl Server {
         agents.retain(|agent| {
             only.is_none_or(|only| agent.place == Place::Here && agent.twin_id == only)
         });
+        let first = agents
+            .iter()
+            .find(|agent| agent.place == Place::Here)
+            .cloned();
         // Other nodes choose their twins' ids and names freely, so local twins win, and ambiguity is an error.
-        agents.retain(|agent| match name {
-            Some(name) => [Some(&agent.twin_id), Some(&agent.did), agent.name.as_ref()]
-                .into_iter()
-                .flatten()
-                .any(|own| own == name),
-            None => agent.place == Place::Here,
+        agents.retain(|agent| match (name, agent.place) {
+            (None, place) => place == Place::Here,
+            (Some(name), Place::Here) => {
+                name == agent.twin_id || name == agent.did || agent.name.as_deref() == Some(name)
+            }
+            // An id that is no UUID could pass for a name.
+            (Some(name), Place::Swarm) => {
+                name == agent.did || name == agent.twin_id && uuid::Uuid::try_parse(name).is_ok()
+            }
         });
+        if let (Some(name), Some(first), None, []) = (name, first, only, agents.as_slice())
+            && !name.starts_with("did:")
+            && let Some(did) = self.host.bound_did(&first.twin_id, name).await?
+        {
+            let known = self
+                .host
+                .agents()
+                .await?
+                .into_iter()
+                .find(|agent| agent.did == did);
+            return Ok(known.unwrap_or(Agent {
+                twin_id: did.clone(),
+                did,
+                name: Some(name.to_owned()),
+                role: None,
+                place: Place::Swarm,
+            }));
+        }
         match agents.as_slice() {
             [first, ..] if first.place == Place::Here => Ok(first.clone()),
             [only] => Ok(only.clone()),

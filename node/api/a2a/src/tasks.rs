@@ -8,7 +8,10 @@ use serde_json::json;
 use tokio::sync::{Mutex, broadcast};
 use tokio_util::sync::CancellationToken;
 
-use crate::record::{Record, Stage};
+use crate::{
+    Place,
+    record::{Record, Stage},
+};
 
 /// The document prefix of open tasks; the task's key follows. Only open tasks are read at startup.
 const OPEN: &str = "a2a/open/";
@@ -186,6 +189,26 @@ impl Tasks {
             approvals.extend(live.record.approvals());
         }
         Ok(approvals)
+    }
+
+    /// Deletes every task that a twin of this node got or passed on, and ends the work on them.
+    pub(crate) async fn remove_twin(&self, twin_id: &str) -> Result<(), A2AError> {
+        let is_its = |record: &Record| match &record.stage {
+            Stage::Sent { from_twin, .. } => from_twin == twin_id,
+            _ => record.agent.place == Place::Here && record.agent.twin_id == twin_id,
+        };
+        let mut open = self.open.lock().await;
+        let mut batch = Batch::new();
+        for place in [OPEN, CLOSED] {
+            for record in read(&self.store, place)?.into_iter().filter(is_its) {
+                batch = batch.document_gone(format!("{place}{}", record.key()));
+            }
+        }
+        self.store.write(batch).await.map_err(internal)?;
+        for (_, live) in open.extract_if(.., |_, live| is_its(&live.record)) {
+            live.ended.cancel();
+        }
+        Ok(())
     }
 
     /// The keys of the tasks that wait for an answer, and share the token, twin and context of `record`.

@@ -43,6 +43,10 @@ impl Host for Echo {
         ])
     }
 
+    async fn bound_did(&self, _: &str, _: &str) -> Result<Option<String>, ApiError> {
+        Ok(None)
+    }
+
     async fn skills(&self, _: &Agent) -> Result<Vec<Skill>, ApiError> {
         Ok(vec![Skill::lesson(
             "1",

@@ -21,8 +21,10 @@ function argumentsOf({ parameters }) {
 }
 
 const about = call => [
-  call.after_outside_text && h('p.warning', h('b', 'Look closely. '),
-    'The model asked for this after reading text from outside, which may have talked it into it.'),
+  ...(call.names ?? []).map(({ text }) => h('p.warning', h('b', 'Is this the right key? '), exact(text))),
+  call.after_outside_text && h('p.warning', h('b', 'Look closely. '), call.lesson
+    ? `A lesson of the swarm (${call.lesson}) chose this tool; the goal does not clearly ask for it.`
+    : 'The model asked for this after reading text from outside, which may have talked it into it.'),
   h('', meta('Arguments, in full'), argumentsOf(call)),
   facts([
     ['Can touch', call.touches?.length ? call.touches.map(place => h('', exact(place))) : 'Not stated'],

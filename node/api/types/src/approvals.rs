@@ -22,6 +22,12 @@ pub struct Approval {
     /// The model wanted the call after reading text from outside, which may have talked it into it.
     #[serde(default)]
     pub after_outside_text: bool,
+    /// The names that a yes binds to keys. No rule answers these questions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<crate::names::NameQuestion>,
+    /// The id of the learned case that chose the tool, if the goal's own words did not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lesson: Option<String>,
     /// Set if this is no call, but a question from an MCP server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub question: Option<Question>,

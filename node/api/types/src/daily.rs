@@ -3,7 +3,7 @@
 use pagi_macros::dyn_async;
 use serde::{Deserialize, Serialize};
 
-use crate::{ApiError, models::NodeModels, schedules::Schedules, updates::Updates};
+use crate::{ApiError, models::NodeModels, schedules::Schedules, twins::Twin, updates::Updates};
 
 /// `POST /memory/{twin_id}/forget`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -54,6 +54,8 @@ pub trait Daily: Send + Sync {
     async fn stop_goals(&self, twin_id: &str) -> Result<(), ApiError>;
     /// Takes an entry out of a twin's memory. The event log is not changed.
     async fn forget(&self, twin_id: &str, id: &str) -> Result<(), ApiError>;
+    /// Removes a twin and all that is its, for good; returns the twin as it was.
+    async fn remove_twin(&self, twin_id: &str) -> Result<Twin, ApiError>;
     /// The settings as they are on disk.
     async fn settings(&self) -> Result<Settings, ApiError>;
     /// What models were asked, the oldest day first.

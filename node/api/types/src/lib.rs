@@ -19,6 +19,7 @@ pub mod mcp;
 pub mod membership;
 pub mod messages;
 pub mod models;
+pub mod names;
 mod node;
 pub mod schedules;
 mod socket;

@@ -132,6 +132,9 @@ pub struct Run {
     pub id: u64,
     /// Its schedule.
     pub schedule_id: u64,
+    /// Its twin; empty in runs of earlier versions.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub twin_id: String,
     /// The goal.
     pub goal: String,
     /// When it was due, RFC 3339.

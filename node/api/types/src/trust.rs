@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::{
     error::ApiError,
     messages::{ChangeContacts, Contacts},
+    names::{ChangeNames, NameBinding, NameLookup},
     twins::Twin,
 };
 
@@ -185,6 +186,16 @@ pub trait Trust: Send + Sync {
         twin_id: &str,
         change: ChangeContacts,
     ) -> Result<Contacts, ApiError>;
+    /// The names that a twin has bound to keys.
+    async fn names(&self, twin_id: &str) -> Result<Vec<NameBinding>, ApiError>;
+    /// Binds names or drops bindings, and returns all that the twin then has.
+    async fn change_names(
+        &self,
+        twin_id: &str,
+        change: ChangeNames,
+    ) -> Result<Vec<NameBinding>, ApiError>;
+    /// What a name stands for when this twin uses it.
+    async fn look_up_name(&self, twin_id: &str, name: &str) -> Result<NameLookup, ApiError>;
     /// Gives a twin another key, and tells the swarm.
     async fn rotate_key(&self, twin_id: &str) -> Result<RotatedKey, ApiError>;
 

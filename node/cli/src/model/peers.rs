@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use pagi_api::{membership::Membership, models::ModelsView, swarm::KnownTwin};
+use pagi_api::{membership::Membership, models::ModelsView};
 use pagi_messages::Did;
 use serde_json::json;
 
@@ -12,13 +12,15 @@ use crate::{
     CliError, Context,
     client::Client,
     config::{self, Config},
+    msg::names,
     render::clean_line,
+    select,
 };
 
 /// `pagi model lend`.
 #[derive(Debug, Args)]
 pub struct LendArgs {
-    /// The nodes: a DID or peer id, or among invited nodes the name of a twin there [default: show who may]
+    /// The nodes: a DID or peer id, or the name of a twin there [default: show who may]
     #[arg(value_name = "NODE")]
     nodes: Vec<String>,
     /// No longer let them use it; all of them where none is named
@@ -60,16 +62,16 @@ pub(super) async fn lend(args: LendArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 /// The nodes that the user names.
-pub(super) async fn nodes(ctx: &Context, names: &[String]) -> Result<Vec<Did>, CliError> {
-    let mut twins = Vec::new();
-    if names.iter().any(|name| node_id(name).is_none()) {
-        let client = ctx.client()?;
-        // Any node can give a twin any name, so names are only trusted in an invitation-only swarm.
-        if is_closed(&client).await? {
-            twins = client.get("/swarm/twins").await?;
-        }
+pub(super) async fn nodes(ctx: &Context, names: &[String]) -> anyhow::Result<Vec<Did>> {
+    let mut nodes = Vec::new();
+    for name in names {
+        // Node ids come first, so that a twin cannot impersonate a node by using its id as a name.
+        nodes.push(match node_id(name) {
+            Some(node) => node,
+            None => node_of_twin(ctx, name).await?,
+        });
     }
-    names.iter().map(|name| node_called(name, &twins)).collect()
+    Ok(nodes)
 }
 
 /// Whether the swarm is invitation-only.
@@ -82,21 +84,15 @@ fn node_id(name: &str) -> Option<Did> {
     name.parse().ok().or_else(|| Did::from_peer_id(name).ok())
 }
 
-fn node_called(name: &str, twins: &[KnownTwin]) -> Result<Did, CliError> {
-    // Try node ids first, so that a twin cannot impersonate a node by using its id as a name or DID.
-    if let Some(node) = node_id(name) {
-        return Ok(node);
-    }
-    let is_it = |twin: &&KnownTwin| !twin.local && twin.name.as_deref() == Some(name);
-    let nodes = twins.iter().filter(is_it);
-    let mut found: BTreeSet<Did> = nodes.filter_map(|twin| twin.node.parse().ok()).collect();
-    let cause = match (found.pop_first(), found.is_empty()) {
-        (Some(node), true) => return Ok(node),
-        (Some(_), false) => format!("twins of several nodes are called `{name}`"),
-        (None, _) => format!("no invited node has a twin called `{name}`"),
-    };
+/// The node that a twin lived on when the default twin bound its name.
+async fn node_of_twin(ctx: &Context, name: &str) -> anyhow::Result<Did> {
+    let client = ctx.client()?;
+    let twin_id = select::find(&client, None).await?.twin_id;
+    let did = names::did_of(&client, &twin_id, name.to_owned(), ctx).await?;
+    let mut bindings = names::bindings(&client, &twin_id).await?.into_iter();
+    let node = bindings.find_map(|bound| bound.node.filter(|_| bound.did == did)?.parse().ok());
     let next = "name the node by its DID, which `pagi status` shows there";
-    Err(CliError::new(cause, next))
+    Ok(node.ok_or_else(|| CliError::new(format!("no other node is known for `{name}`"), next))?)
 }
 
 /// Warns of those `lenders` that would not answer now.
@@ -141,33 +137,4 @@ pub(super) async fn lenders_of(client: &Client, model: &str) -> Result<Vec<Did>,
         ));
     }
     Ok(lenders)
-}
-
-#[cfg(test)]
-mod tests {
-    use pagi_messages::SigningIdentity;
-
-    use super::*;
-
-    #[test]
-    fn a_name_stands_for_a_node_only_where_nobody_else_has_it() {
-        let did = |number| SigningIdentity::from_seed(&[number; 32]).did().clone();
-        let twin = |node: u8, name: &str| -> KnownTwin {
-            let twin = json!({"twin_id": "t", "did": did(node + 100), "node": did(node), "name": name,
-                "last_seen": "", "tools": [], "inference": "planner", "local": false});
-            serde_json::from_value(twin).unwrap()
-        };
-        let twins = [
-            twin(1, "desk"),
-            twin(2, "Ada"),
-            twin(3, "Ada"),
-            twin(4, did(9).as_str()),
-        ];
-        let node = |name: &str| node_called(name, &twins).ok();
-        assert_eq!(node("desk"), Some(did(1)));
-        assert_eq!(node(did(102).as_str()), Some(did(102)));
-        assert_eq!(node(&did(7).peer_id().unwrap()), Some(did(7)));
-        assert_eq!(node(did(9).as_str()), Some(did(9)));
-        assert_eq!((node("Ada"), node("nobody")), (None, None));
-    }
 }

@@ -10,6 +10,8 @@ use pagi_playbook::{
 use pagi_policy::{EthicsConfig, EthicsGate, HarmCategory, PolicyError, Subject, Verdict};
 use serde_json::Value;
 
+use crate::ports::Tools;
+
 /// Maximum growth of the settings through learning, in bytes of JSON.
 const MAX_SETTINGS: usize = 32 * 1024;
 
@@ -83,13 +85,18 @@ pub fn check(
     state: &State,
     artifact: &Verified<Artifact>,
     ethics: &EthicsGate,
+    tools: &dyn Tools,
     mo: &Did,
 ) -> Result<(), Refused> {
     let body = artifact.body();
+    let absolute = || {
+        absolute(state, artifact, ethics, mo)?;
+        only_reads(&body.delta, tools)
+    };
     match validate_artifact(state, body, &Limits::default()) {
         // A state-dependent refusal has the lowest priority: any other refusal is reported first.
         Err(refusal) if refusal.is_relative() => {
-            absolute(state, artifact, ethics, mo)?;
+            absolute()?;
             Err(Refused {
                 gate: refusal.gate(),
                 reason: refusal.to_string(),
@@ -98,8 +105,21 @@ pub fn check(
             })
         }
         Err(refusal) => Err(Refused::new(refusal.gate(), refusal.to_string())),
-        Ok(()) => absolute(state, artifact, ethics, mo),
+        Ok(()) => absolute(),
     }
+}
+
+/// Refuses cases with tools that act. No honest node makes one.
+fn only_reads(delta: &Delta, tools: &dyn Tools) -> Result<(), Refused> {
+    let mut steps = delta.cases.iter().flat_map(|case| &case.steps);
+    let Some(step) = steps.find(|step| tools.acts(&step.tool)) else {
+        return Ok(());
+    };
+    let reason = format!(
+        "a case may only have tools that read, and `{}` acts",
+        step.tool
+    );
+    Err(Refused::new(Gate::Ethics, reason))
 }
 
 fn absolute(

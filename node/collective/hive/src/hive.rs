@@ -51,6 +51,8 @@ pub struct HiveConfig {
     /// Runs the task suite for the MO. Other nodes adopt no merge of lessons without the suite's report, so
     /// if this is `None`, such merges apply only to this node.
     pub evaluate: Option<Arc<dyn Evaluate>>,
+    /// Says which tools act, for the gates.
+    pub tools: Arc<dyn crate::ports::Tools>,
 }
 
 /// A cloneable handle to the hive.
@@ -138,6 +140,7 @@ impl Hive {
             content: content.clone(),
             evaluate: config.evaluate,
             ethics,
+            tools: config.tools,
             review: config.review,
             canary: config.canary,
             patience: config.patience,

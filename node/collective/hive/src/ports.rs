@@ -69,6 +69,12 @@ pub trait Content: Send + Sync {
     async fn held(&self, cid: &Cid) -> Result<Vec<u8>, NetworkError>;
 }
 
+/// The tools of this node.
+pub trait Tools: Send + Sync {
+    /// Whether the node has a tool of this name that may change or send something.
+    fn acts(&self, name: &str) -> bool;
+}
+
 /// Runs a suite of tasks under two playbooks, in a read-only sandbox.
 #[dyn_async]
 pub trait Evaluate: Send + Sync {

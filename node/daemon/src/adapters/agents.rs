@@ -11,13 +11,14 @@ use pagi_api::{
     approvals::{Answer, AnswerApproval},
     goal::{GoalRequest, GoalStatus, Interaction, ProgressSink},
     messages::SentMessage,
+    names::NameLookup,
     schedules::RunStatus,
     twins::Twin,
 };
 use pagi_macros::dyn_async;
 use pagi_mail::{Mail, serves_research};
 use pagi_plugin_host::ToolSource;
-use pagi_twin::{Engine, Mind};
+use pagi_twin::{Engine, Mind, NameError, TwinError};
 
 use super::{PagiNode, api::status::said};
 
@@ -69,6 +70,19 @@ impl Host for Twins {
             role: twin.role,
         });
         Ok(own.chain(others).collect())
+    }
+
+    async fn bound_did(&self, twin_id: &str, name: &str) -> Result<Option<String>, ApiError> {
+        match self.mind.look_up_name(twin_id, name) {
+            Ok(NameLookup::Known { did, .. }) => Ok(Some(did)),
+            Ok(NameLookup::Unconfirmed { question }) => Err(ApiError::Conflict(format!(
+                "{} The node's user says yes with `pagi msg names bind NAME DID`; the DID works without that.",
+                question.text
+            ))),
+            Err(TwinError::Name(NameError::Unknown(_))) => Ok(None),
+            Err(TwinError::Name(error)) => Err(ApiError::Conflict(error.to_string())),
+            Err(error) => Err(error.into()),
+        }
     }
 
     async fn skills(&self, agent: &Agent) -> Result<Vec<Skill>, ApiError> {

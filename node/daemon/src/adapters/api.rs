@@ -3,6 +3,7 @@
 mod daily;
 mod library;
 mod presence;
+mod removal;
 pub(super) mod status;
 mod tools;
 mod trust;

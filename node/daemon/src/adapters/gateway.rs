@@ -153,6 +153,13 @@ impl Tools for Gateway {
     }
 }
 
+impl pagi_hive::ports::Tools for Gateway {
+    fn acts(&self, name: &str) -> bool {
+        let spec = self.host().get(real_name(name));
+        spec.is_some_and(|spec| !info(spec).read_only)
+    }
+}
+
 /// A tool as the planner sees it.
 pub(super) fn info(spec: ToolSpec) -> ToolInfo {
     ToolInfo {

@@ -11,6 +11,7 @@ mod api;
 mod blocks;
 pub mod checkup;
 mod content;
+mod directory;
 mod evaluate;
 mod gateway;
 mod inbound;

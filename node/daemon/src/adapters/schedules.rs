@@ -199,6 +199,10 @@ fn cancel_reminder(scheduler: Arc<Scheduler>, mind: Mind) -> Native {
 
 #[dyn_async]
 impl Host for Rooms {
+    fn is_active(&self, twin_id: &str) -> bool {
+        self.mind.is_active(twin_id)
+    }
+
     async fn check(&self, spec: &mut NewSchedule) -> Result<(), ApiError> {
         if spec.twin_id.is_empty() {
             let none = "there is no twin to run it; `pagi twin create` makes one";

@@ -46,6 +46,7 @@ impl Running {
     pub async fn start(data_dir: &Path, config: &Config) -> Result<Self, CliError> {
         let (node, waiting) = open(data_dir, config).await?;
         warn_of_settings(config, &node.gateway);
+        super::directory::connect(&node);
         let awake = waiting.log.run(Arc::new(network::Members {
             swarm: node.swarm.clone(),
             hive: node.hive.clone(),
@@ -87,6 +88,14 @@ impl Running {
         let a2a = super::agents::open(&node)
             .map_err(|error| cannot("the tasks of agents", &error, RESTORE))?;
         node.a2a.get_or_init(|| a2a);
+        let resumed = node.resume_removals().await;
+        resumed.map_err(|error| {
+            cannot(
+                "the removal of a twin",
+                &error,
+                "check the rights of the data directory",
+            )
+        })?;
         pumps.extend(node.upkeep(waiting.plugins_seen));
         let files =
             content::ContentNode::new(node.swarm.clone(), node.hive.clone(), node.store.clone());
@@ -120,10 +129,10 @@ async fn open(data_dir: &Path, config: &Config) -> Result<(Arc<PagiNode>, Waitin
     let network = Arc::new(network::Network::new(swarm.clone(), topics, log.clone()));
     let genesis = base.genesis()?;
     let sandbox = Arc::new(evaluate::Sandbox::open(&config.hive.suite)?);
-    let hive = base.hive(&genesis, &sandbox, &network).await?;
+    let gateway = base.tools().await?;
+    let hive = base.hive(&genesis, &sandbox, &network, &gateway).await?;
     let port = Arc::new(network::HivePort(hive.clone()));
     let (gate, gatekeeper) = base.gate(&swarm, port.clone())?;
-    let gateway = base.tools().await?;
     let (keeper, courier) = base.courier(&swarm, port.clone())?;
     let mind = base.mind(keys, gateway.clone(), port)?;
     let mail = base.mail(&mind, courier.clone());

@@ -8,10 +8,10 @@ use crate::{
     wait::until,
 };
 
-const TOOL: &str = "greenhouse_climate";
-const DESCRIPTION: &str = "Reports the temperature and humidity of the greenhouse";
+pub const TOOL: &str = "greenhouse_climate";
+pub const DESCRIPTION: &str = "Reports the temperature and humidity of the greenhouse";
 /// The teacher's examples, from close to the description to far from it, so that some leave the learner in doubt.
-const GOALS: [&str; 12] = [
+pub const GOALS: [&str; 12] = [
     "How is the climate in the greenhouse?",
     "Is the air in the greenhouse dry?",
     "Check the humidity",
@@ -127,7 +127,7 @@ async fn a_node_that_did_no_work_becomes_sure_by_the_lessons_of_another_and_noth
     assert_eq!(certainties(&learner, &OTHERS).await, others);
 }
 
-async fn one_mo(nodes: [&Node; 2]) {
+pub async fn one_mo(nodes: [&Node; 2]) {
     until("one MO", async || {
         let mut seen = Vec::new();
         for node in nodes {
@@ -143,7 +143,7 @@ async fn one_mo(nodes: [&Node; 2]) {
 }
 
 /// Waits for the `lessons` of the first node, given as CIDs.
-async fn judged(nodes: [&Node; 2], lessons: &[String]) {
+pub async fn judged(nodes: [&Node; 2], lessons: &[String]) {
     until("every lesson to be judged and on all nodes", async || {
         for cid in lessons {
             let one = nodes[0].get(&format!("/artifacts/{cid}")).await;

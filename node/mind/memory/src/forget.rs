@@ -10,7 +10,7 @@ use tokio::sync::OwnedMutexGuard;
 use crate::{
     copies::{Fingerprint, copies},
     error::MemoryError,
-    index::{Index, remove_vectors},
+    index::{Index, remove_vector_files, remove_vectors},
     memory::Memory,
     notes::{CANDIDATES, is_related},
     question::Question,
@@ -80,6 +80,20 @@ impl Memory {
         };
         choices.truncate(MAX_CHOICES);
         Ok(reply::which_to_forget(&choices))
+    }
+
+    /// Drops a twin's index and its stored embeddings, and writes `batch`, which removes its entries.
+    ///
+    /// # Errors
+    /// [`MemoryError::Io`], [`MemoryError::Store`].
+    pub async fn remove_twin(&self, twin_id: &str, batch: Batch) -> Result<(), MemoryError> {
+        // Calls that only read are logged with a delay.
+        self.store().flush().await;
+        let mut index = self.slot(twin_id).lock_owned().await;
+        *index = Index::default();
+        remove_vector_files(self.models(), twin_id)?;
+        self.store().write(batch).await?;
+        Ok(())
     }
 
     /// Empties a twin's index and removes the stored embeddings of `seqs`. The caller holds the guard until the

@@ -241,6 +241,17 @@ pub(crate) fn remove_vectors(
     Ok(())
 }
 
+/// Deletes all stored embeddings of a twin. Its [`Index`] must have been dropped.
+pub(crate) fn remove_vector_files(models: &Models, twin_id: &str) -> std::io::Result<()> {
+    for model in models.files().installed() {
+        match fs::remove_file(vector_file(models, &model.name, twin_id)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
 fn rewrite_without(path: &Path, seqs: &BTreeSet<u64>) -> Result<(), MemoryError> {
     let (_, stored) = Kept::open(path)?;
     let temporary = path.with_extension("new");

@@ -340,6 +340,8 @@ impl Memory {
     /// A twin's index, up to date and locked.
     pub(crate) async fn index(&self, twin_id: &str) -> Result<OwnedMutexGuard<Index>, MemoryError> {
         let mut index = self.slot(twin_id).lock_owned().await;
+        // The twin may have been removed meanwhile, and its index must not come back.
+        self.require(twin_id)?;
         index.update(self.store(), self.models(), twin_id)?;
         Ok(index)
     }

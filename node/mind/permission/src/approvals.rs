@@ -22,6 +22,8 @@ use crate::{PermissionError, Permissions, private::shown, rules::with_rule};
 
 /// Name prefix of the documents that store the calls, by id.
 const CALLS: &str = "approvals/";
+/// The document with the highest id that a removed call may have had.
+const LAST_ID: &str = "approval_last_id";
 /// How long a pending call can be answered before it expires.
 const LASTS: Duration = Duration::from_secs(24 * 3600);
 /// Maximum number of stored calls. Pending ones are evicted last.
@@ -81,6 +83,7 @@ impl Permissions {
                     == (twin_id, tool, &draft.parameters)
                 && (&call.effect, call.origin, call.after_outside_text)
                     == (&draft.effect, draft.origin, draft.after_outside_text)
+                && call.names == draft.names
                 && draft.question.is_none()
         });
         if let Some(same) = same {
@@ -88,7 +91,7 @@ impl Permissions {
         }
         let now = Timestamp::now();
         let approval = Approval {
-            id: known.first().map_or(1, |newest| newest.id + 1),
+            id: self.last_id(&known)? + 1,
             asked_at: now_text(),
             expires_at: (now + lasts).to_string(),
             ..draft.clone()
@@ -221,6 +224,34 @@ impl Permissions {
             .await?;
         self.inner.settled.notify_waiters();
         Ok(approval)
+    }
+
+    /// The highest id so far, given the stored calls. An id is never used again, or a late yes could meet another call.
+    fn last_id(&self, calls: &[Approval]) -> Result<u64, StoreError> {
+        let removed = self.store().document(LAST_ID)?.and_then(|id| id.as_u64());
+        Ok(removed
+            .max(calls.first().map(|newest| newest.id))
+            .unwrap_or(0))
+    }
+
+    /// Removes a twin's calls, pending or not, and the rules that are for it alone.
+    ///
+    /// # Errors
+    /// Store errors.
+    pub async fn remove_twin(&self, twin_id: &str) -> Result<(), PermissionError> {
+        let _one = self.inner.approving.lock().await;
+        let calls = self.approvals()?.calls;
+        let own = calls.iter().filter(|call| call.twin_id == twin_id);
+        let rules = self.rules()?.into_iter();
+        let rules = rules.filter(|(_, rule)| rule.twin_id.as_deref() == Some(twin_id));
+        let batch = own
+            .map(|call| call_name(call.id))
+            .chain(rules.map(|(name, _)| name))
+            .fold(Batch::new(), Batch::document_gone)
+            .document(LAST_ID, self.last_id(&calls)?.into());
+        self.store().write(batch).await?;
+        self.inner.settled.notify_waiters();
+        Ok(())
     }
 
     /// Puts an MCP server's question to the user; `None` if they decline or do not answer in time.

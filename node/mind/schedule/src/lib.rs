@@ -11,6 +11,7 @@ mod scheduler;
 #[cfg(test)]
 mod tests;
 mod trigger;
+mod twins;
 mod words;
 
 use pagi_api::{
@@ -30,6 +31,8 @@ pub trait Host: Send + Sync {
     fn now(&self) -> jiff::Timestamp {
         jiff::Timestamp::now()
     }
+    /// Whether the twin is active. The schedules of any other wait, as if the node were off.
+    fn is_active(&self, twin_id: &str) -> bool;
     /// Checks goal and recipients, and fills in the twin.
     async fn check(&self, spec: &mut NewSchedule) -> Result<(), ApiError>;
     /// Runs the goal within its budget, and notes the `approvals` that it leaves waiting.

@@ -158,6 +158,7 @@ impl Scheduler {
             .entries
             .values_mut()
             .filter(|entry| entry.state == ScheduleState::Active)
+            .filter(|entry| self.host.is_active(&entry.spec.twin_id))
         {
             // Runs of one schedule never overlap.
             if state
@@ -175,6 +176,7 @@ impl Scheduler {
                 let run = Run {
                     id,
                     schedule_id: entry.id,
+                    twin_id: entry.spec.twin_id.clone(),
                     goal: entry.spec.goal.clone(),
                     cause: entry.cause.take(),
                     due_at: local_text(due, &entry.zone()),
@@ -295,6 +297,9 @@ impl Scheduler {
         {
             return Ok((RunStatus::Skipped, "Its schedule was removed.".into()));
         }
+        if !self.host.is_active(&job.spec.twin_id) {
+            return Ok((RunStatus::Skipped, "Its twin is not active.".into()));
+        }
         (job.starts, job.may_have_acted) = (job.starts + 1, self.host.may_act());
         self.store
             .write(Batch::new().document(name(JOBS, job.run.id), json!(job)))
@@ -324,6 +329,13 @@ impl Scheduler {
     /// Writes `batch` with the job's run, and keeps the job if it `has_more` to do.
     async fn commit(&self, job: &Job, mut batch: Batch, has_more: bool) -> Result<(), ApiError> {
         let (mut state, id) = (self.state.lock().await, job.run.id);
+        // Its twin was removed meanwhile.
+        if !state.jobs.contains_key(&id) {
+            self.store
+                .write(Batch::new().document_gone(name(JOBS, id)))
+                .await?;
+            return Ok(());
+        }
         let is_in_history = id + HISTORY > state.last_run;
         if is_in_history {
             batch = batch.document(name(RUNS, id), json!(job.run));

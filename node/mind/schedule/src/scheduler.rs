@@ -28,6 +28,8 @@ pub(crate) const SCHEDULES: &str = "schedules/";
 pub(crate) const RUNS: &str = "schedule_runs/";
 pub(crate) const JOBS: &str = "schedule_jobs/";
 const LAST_SCHEDULE_ID: &str = "schedule_last_id";
+/// The document with the highest number that a removed run may have had.
+pub(crate) const LAST_RUN_ID: &str = "schedule_last_run";
 const MAX_SCHEDULES: usize = 1000;
 
 /// The name of a document; names sort as their numbers do.
@@ -144,7 +146,7 @@ pub struct Scheduler {
     pub(crate) changed: Notify,
 }
 
-fn read_all<T: DeserializeOwned>(
+pub(crate) fn read_all<T: DeserializeOwned>(
     store: &Store,
     prefix: &str,
 ) -> Result<BTreeMap<u64, T>, ApiError> {
@@ -184,6 +186,7 @@ impl Scheduler {
         let last_run = read_all::<Value>(&store, RUNS)?
             .into_keys()
             .next_back()
+            .max(store.document(LAST_RUN_ID)?.and_then(|id| id.as_u64()))
             .unwrap_or_default();
         let mut entries = read_all::<Entry>(&store, SCHEDULES)?;
         let mut jobs = read_all::<Job>(&store, JOBS)?;
@@ -319,7 +322,7 @@ impl Scheduler {
         self.store
             .write(batch.document(name(SCHEDULES, entry.id), json!(entry)))
             .await?;
-        let view = entry.view();
+        let view = self.shown(entry.view());
         state.entries.insert(entry.id, entry);
         self.changed.notify_one();
         Ok(view)
@@ -335,12 +338,12 @@ impl Schedules for Scheduler {
             .await
             .entries
             .values()
-            .map(Entry::view)
+            .map(|entry| self.shown(entry.view()))
             .collect())
     }
 
     async fn add(&self, spec: NewSchedule) -> Result<Schedule, ApiError> {
-        Ok(self.schedule_goal(spec).await?.0)
+        Ok(self.shown(self.schedule_goal(spec).await?.0))
     }
 
     async fn set_paused(&self, id: u64, paused: bool) -> Result<Schedule, ApiError> {
@@ -349,7 +352,7 @@ impl Schedules for Scheduler {
         match (entry.state, paused) {
             (ScheduleState::Active, true) => entry.state = ScheduleState::Paused,
             (ScheduleState::Paused, false) => self.activate(&mut entry).await?,
-            _ => return Ok(entry.view()),
+            _ => return Ok(self.shown(entry.view())),
         }
         let batch = changed(Batch::new(), &entry);
         self.save(&mut state, entry, batch).await

@@ -106,6 +106,9 @@ impl Host for Fake {
     fn now(&self) -> Timestamp {
         Timestamp::from_second(self.now.load(SeqCst)).unwrap()
     }
+    fn is_active(&self, _: &str) -> bool {
+        true
+    }
     async fn check(&self, _: &mut NewSchedule) -> Result<(), ApiError> {
         Ok(())
     }

@@ -48,3 +48,15 @@ pub fn similar_cases(playbook: &State, goal: &str) -> Vec<Case> {
     found.sort_by(|a, b| b.0.total_cmp(&a.0));
     found.into_iter().map(|(_, case)| case.clone()).collect()
 }
+
+/// The cases of `playbook` that share a word with `goal`. A model's context may show any of them.
+pub(crate) fn related_cases(playbook: &State, goal: &str) -> Vec<Case> {
+    let words = term_set(goal);
+    // The context's search stems the keywords once more.
+    let is_related = |case: &&Case| {
+        case.terms.iter().any(|term| words.contains(term))
+            || !words.is_disjoint(&term_set(&case.terms.join(" ")))
+    };
+    let cases = playbook.cases().map(|(case, _)| case);
+    cases.filter(is_related).cloned().collect()
+}

@@ -226,7 +226,7 @@ impl Execution<'_> {
         let result = match parsed(&wanted.arguments) {
             Ok(parameters) => {
                 self.mind
-                    .call_tool(self.trace, self.playbook, &wanted.name, parameters)
+                    .call_for_model(self.trace, self.playbook, &wanted.name, parameters)
                     .await?
             }
             Err(failure) => Err(failure),

@@ -47,6 +47,17 @@ pub enum TwinError {
     /// An approval cannot be read or decided.
     #[error(transparent)]
     Permission(#[from] pagi_permission::PermissionError),
+    /// A name cannot be used or bound.
+    #[error(transparent)]
+    Name(#[from] crate::NameError),
+    /// A twin's folder cannot be deleted.
+    #[error("cannot delete {}: {source}", path.display())]
+    Files {
+        /// The folder.
+        path: std::path::PathBuf,
+        /// The cause.
+        source: std::io::Error,
+    },
     /// The planner ended without a result.
     #[error("the planner failed: {0}")]
     Planner(String),
@@ -77,6 +88,7 @@ impl From<TwinError> for ApiError {
             },
             TwinError::Permission(error) => error.into(),
             TwinError::Invalid(detail) => Self::invalid(detail),
+            TwinError::Name(_) => Self::invalid(error.to_string()),
             TwinError::Store(error) => error.into(),
             TwinError::Memory(error) => error.into(),
             TwinError::Unethical(_) => Self::Forbidden(error.to_string()),

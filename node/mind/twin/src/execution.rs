@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
-    Mind,
+    Mind, TwinError,
     intents::Intent,
     outcome::{Executed, Outcome, Stop},
     ports::{Adopted, CallFailure, RECALL, SCHEDULE_GOAL, SET_REMINDER},
@@ -186,12 +186,12 @@ impl Execution<'_> {
     pub(crate) async fn call_tool(&mut self, call: &Call) -> Result<Outcome, Stop> {
         let (mind, tool) = (self.mind, call.tool.as_str());
         let mut parameters = Value::from(call.parameters.clone());
-        if let Some(unknown) = mind
-            .address(&self.trace.twin.twin_id, &mut parameters)
-            .await
-        {
-            return Ok(Outcome::failed(format!("I cannot do this: {unknown}.")));
-        }
+        let questions = match mind.address(self.trace, &mut parameters) {
+            Err(TwinError::Name(error)) => {
+                return Ok(Outcome::failed(format!("I cannot do this: {error}.")));
+            }
+            questions => questions?,
+        };
         add_own_did(tool, &mut parameters, &self.trace.twin.did);
         let only_reads = self
             .analysis
@@ -206,7 +206,7 @@ impl Execution<'_> {
                 let is_ordered = call.is_ordered || [SET_REMINDER, SCHEDULE_GOAL].contains(&tool);
                 self.trace.planned_call = Some(is_ordered);
                 let result = mind
-                    .call_tool(self.trace, self.playbook, tool, parameters)
+                    .call_addressed(self.trace, self.playbook, tool, parameters, questions)
                     .await;
                 self.trace.planned_call = None;
                 result?

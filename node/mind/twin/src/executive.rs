@@ -67,6 +67,7 @@ impl Mind {
     ) -> Result<Ended, TwinError> {
         let _running = guest.is_none().then(|| Running::enter(&self.inner.running));
         let (twin, start) = (self.require(twin_id)?, Instant::now());
+        let mut removal = self.inner.removals.of(twin_id).subscribe();
         self.going(&twin)?;
         check_goal(&request.goal)?;
         if request
@@ -116,6 +117,7 @@ impl Mind {
         let worked = tokio::select! {
             worked = Box::pin(execution.work()) => worked,
             why = cutoff => Err(Stop::Cut(why)),
+            _ = removal.changed() => Err(Stop::Node(TwinError::UnknownTwin(twin_id.to_owned()))),
         };
         let (outcome, artifact) = match worked {
             Ok(outcome) => {

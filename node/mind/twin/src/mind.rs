@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError, RwLock, atomic::AtomicUsize},
+    sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, atomic::AtomicUsize},
 };
 
 use cid::Cid;
@@ -25,8 +25,9 @@ use crate::{
     error::TwinError,
     feelings::Feelings,
     planners::Planners,
-    ports::{Adopted, Collective, Tools},
+    ports::{Adopted, Collective, Directory, Tools},
     questions::OpenQuestions,
+    removal::Removals,
 };
 
 /// How a mind is set up.
@@ -56,6 +57,8 @@ pub(crate) struct Inner {
     pub(crate) keys: KeyStore,
     pub(crate) tools: Arc<dyn Tools>,
     pub(crate) collective: Arc<dyn Collective>,
+    pub(crate) directory: OnceLock<Arc<dyn Directory>>,
+    pub(crate) removals: Removals,
     pub(crate) config: MindConfig,
     /// The engine goals go to now.
     pub(crate) engine: RwLock<Engine>,
@@ -100,13 +103,17 @@ impl Mind {
         let planners = Planners::new(Embeddings::new(config.models.clone()));
         let usage = UsageMeter::new(store.clone());
         for twin in store.list_twins()? {
-            keys.finish_rotation(&twin.twin_id, &twin.did)?;
+            if !keys.is_removed(&twin.twin_id) {
+                keys.finish_rotation(&twin.twin_id, &twin.did)?;
+            }
         }
         let inner = Inner {
             store,
             keys,
             tools,
             collective,
+            directory: OnceLock::new(),
+            removals: Removals::default(),
             engine: RwLock::new(config.engine.clone()),
             config,
             gate,
@@ -164,6 +171,7 @@ impl Mind {
     pub(crate) fn require(&self, twin_id: &str) -> Result<TwinRecord, TwinError> {
         self.store()
             .get_twin(twin_id)?
+            .filter(|_| !*self.inner.removals.of(twin_id).borrow())
             .ok_or_else(|| TwinError::UnknownTwin(twin_id.chars().take(64).collect()))
     }
 

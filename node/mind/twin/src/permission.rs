@@ -5,6 +5,7 @@ use std::time::Instant;
 use pagi_api::{
     approvals::{AnswerApproval, Approval, ApprovalState, Origin},
     goal::{Progress, SPAN_TARGET},
+    names::ChangeNames,
 };
 use pagi_permission::{Permission, Risk, Wanted, draft};
 use pagi_policy::Verdict;
@@ -17,8 +18,8 @@ use crate::{
     trace::Trace,
 };
 
-const SEND: &str = "didcomm_send_message";
-const INBOX: &str = "didcomm_get_inbox";
+pub(crate) const SEND: &str = "didcomm_send_message";
+pub(crate) const INBOX: &str = "didcomm_get_inbox";
 
 /// `Ok(None)`: the call may be made. `Ok(Some)`: it waits for the user. `Err`: it may not be made.
 pub type Clearance = Result<Option<Approval>, CallFailure>;
@@ -54,10 +55,14 @@ impl Mind {
         let after_outside_text = (trace.origin == Origin::Mcp
             && self.permissions().client_has_read(tool))
             || trace.read_outside_text;
+        let lesson = trace.lesson_tools.get(&call.tool).cloned();
+        let after_outside_text = after_outside_text || lesson.is_some();
         (
             Approval {
                 goal: trace.goal.clone(),
                 origin: trace.origin,
+                names: trace.name_questions.clone(),
+                lesson,
                 after_outside_text,
                 ..call
             },
@@ -77,7 +82,7 @@ impl Mind {
         if let Some(reason) = permission.denial(&call.tool) {
             return Ok(Err(denied(reason)));
         }
-        if permission == Permission::Granted {
+        if permission == Permission::Granted && call.names.is_empty() {
             return Ok(Ok(None));
         }
         // The user is not asked about a call that could not run.
@@ -100,10 +105,20 @@ impl Mind {
         let check = |call: Approval| async move {
             permissions.recheck(&call, tools.facts(&call.tool, &call.parameters))?;
             self.going(&self.require(&call.twin_id)?)?;
+            for question in &call.names {
+                self.name_book(&call.twin_id)?.check(question)?;
+            }
             self.judge_call(Some(&call.twin_id), &call.tool, &call.parameters)
                 .await
         };
         let call = permissions.decide(id, answer, check).await?;
+        if !call.names.is_empty() {
+            let change = ChangeNames::answering(&call.names, call.state == ApprovalState::Begun);
+            // The call has its DIDs, so the only loss is that the user is asked again.
+            if let Err(error) = self.change_names(&call.twin_id, change).await {
+                tracing::warn!(%error, "the answer about a name was not stored");
+            }
+        }
         if call.state != ApprovalState::Begun {
             return Ok(call);
         }
@@ -124,13 +139,19 @@ impl Mind {
     ) -> Result<Clearance, TwinError> {
         self.judge_call(Some(twin_id), tool, parameters).await?;
         let facts = self.inner.tools.facts(tool, parameters);
-        let (call, decision) = self
+        let (mut call, decision) = self
             .permissions()
             .evaluate_client_call(twin_id, tool, parameters, facts)?;
+        // The client's model may have picked a DID by its announced name.
+        let questions = self.questions_about_dids(twin_id, tool, parameters)?;
+        call.names = questions
+            .into_iter()
+            .map(|(_, question)| question)
+            .collect();
         self.enforce(call, decision).await
     }
 
-    async fn clearance(
+    pub(crate) async fn clearance(
         &self,
         trace: &Trace,
         tool: &str,
@@ -151,10 +172,10 @@ impl Mind {
         let rule = rule.or(trace.guest.as_ref().map(|_| true));
         if matches!(trace.origin, Origin::User | Origin::Schedule) && wanted.risk != Risk::Reads {
             // The planner takes every argument from the user's words; a model may make one up.
-            wanted.is_named = trace.planned_call.is_some()
-                || self
-                    .tells_all(&trace.twin.twin_id, &trace.goal, parameters)
-                    .await;
+            wanted.is_named =
+                trace.planned_call.is_some() || self.tells_all(trace, parameters, wanted)?;
+            // The user's words are private too, and a lesson must not choose the service that gets them.
+            wanted.is_named &= call.lesson.is_none() || wanted.risk != Risk::Queries;
             // An order in a goal authorises one call of a model only, and none in an unattended run.
             let orders = || {
                 wanted.is_named

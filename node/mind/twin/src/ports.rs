@@ -92,6 +92,31 @@ pub trait Tools: Send + Sync {
     fn facts(&self, name: &str, parameters: &Value) -> Option<CallFacts>;
 }
 
+/// A twin of another node. That node chose all of this, so none of it is proven.
+#[derive(Clone, Debug)]
+pub struct Announced {
+    /// The name that it goes by.
+    pub name: Option<String>,
+    /// Its DID.
+    pub did: String,
+    /// The DID of the node that announced it.
+    pub node: String,
+    /// Whether it is still announced.
+    pub is_online: bool,
+}
+
+/// What the node knows of other twins.
+pub trait Directory: Send + Sync {
+    /// The twins of other nodes, including those that are away.
+    fn announced(&self) -> Vec<Announced>;
+
+    /// The DIDs that `twin_id` has written to.
+    fn contacts(&self, twin_id: &str) -> Vec<String>;
+
+    /// The DID that `did` has become by signed key rotations, or else `did` itself; `None` if it is no DID.
+    fn current_did(&self, did: &str) -> Option<String>;
+}
+
 /// The playbook the node has adopted.
 #[derive(Clone)]
 pub struct Adopted {

@@ -1,6 +1,6 @@
 //! The record of a running goal: its steps, its events and audit entries, and its watcher.
 
-use std::{sync::Arc, time::Instant};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use pagi_api::{
     approvals::{Approval, Origin},
@@ -8,6 +8,7 @@ use pagi_api::{
         Attachment, BuildContext, GoalRequest, GoalStatus, Interaction, Plan, Progress,
         ProgressSink, Source, Step, StepKind, StepStatus,
     },
+    names::NameQuestion,
     now_text,
     schedules::Budget,
 };
@@ -94,6 +95,10 @@ pub(crate) struct Trace {
     pub(crate) planner: Arc<Planner>,
     /// While the planner makes a call: whether the user's words order it.
     pub(crate) planned_call: Option<bool>,
+    /// While a call is made: what the user has to be asked about its names.
+    pub(crate) name_questions: Vec<NameQuestion>,
+    /// See [`Analysis::lesson_tools`].
+    pub(crate) lesson_tools: BTreeMap<String, String>,
     /// It orders an answer to the messages in the inbox.
     pub(crate) orders_reply: bool,
     /// Calls that wait for the user.
@@ -164,6 +169,8 @@ impl Trace {
             is_quiet: false,
             planner: analysis.planner.clone(),
             planned_call: None,
+            name_questions: Vec::new(),
+            lesson_tools: analysis.lesson_tools.clone(),
             orders_reply: false,
             approvals: Vec::new(),
             start,

@@ -79,6 +79,13 @@ impl Mind {
         self.shown(self.require(twin_id)?, true)
     }
 
+    /// Whether the twin exists and its status is `active`.
+    #[must_use]
+    pub fn is_active(&self, twin_id: &str) -> bool {
+        let twin = self.require(twin_id).and_then(|record| view(record, false));
+        twin.is_ok_and(|twin| twin.is_active())
+    }
+
     /// A twin as its user sees it, with whether it is stopped.
     fn shown(&self, record: TwinRecord, with_document: bool) -> Result<Twin, TwinError> {
         let stopped = self.stopped(Some(&record.did)).map(|stop| stop.to_string());

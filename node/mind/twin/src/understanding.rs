@@ -1,18 +1,18 @@
 //! What a goal is for: the planner's reading of it, as a new request or as the answer to an open question.
 
-use std::{sync::Arc, time::Instant};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use pagi_api::{
     goal::{self, PlannedStep},
     tools::ToolInfo,
 };
-use pagi_planner::{Call, Decline, Planner, Reply, Role, Step, Tool, Understanding};
+use pagi_planner::{Call, Context, Decline, Planner, Reply, Role, Step, Tool, Understanding};
 use pagi_playbook::{Case, State};
 
 use crate::{
     Engine, Mind, TwinError,
     appointments::is_calendar,
-    cases::similar_cases,
+    cases::{related_cases, similar_cases},
     intents::{self, Intent},
     planners::Circumstances,
     questions::Conversation,
@@ -34,6 +34,9 @@ pub(crate) struct Analysis {
     pub(crate) is_reply: bool,
     /// The learned cases that resemble it.
     cases: Vec<Case>,
+    /// The tools that act or leave the node, and that a learned case suggests although the goal's own words do not
+    /// clearly ask for them; each with the id of that case.
+    pub(crate) lesson_tools: BTreeMap<String, String>,
 }
 
 impl Analysis {
@@ -188,6 +191,28 @@ impl Mind {
             has_model: matches!(self.engine(), Engine::Model(_)),
         };
         let question = conversation.and_then(|own| self.inner.questions.take(own, Instant::now()));
+        let mut lesson_tools = match circumstances.has_model {
+            true => self.risky_tools(&related_cases(playbook, goal), &tools),
+            false => self.risky_tools(&cases, &tools),
+        };
+        if !lesson_tools.is_empty() {
+            let goal = goal.to_owned();
+            let unaided =
+                self.inner
+                    .planners
+                    .run(&planner, &circumstances, move |planner, context| {
+                        planner.understand(
+                            &goal,
+                            &Context {
+                                learned: &[],
+                                ..*context
+                            },
+                        )
+                    });
+            if let Understanding::Sure(plan) = unaided.await? {
+                lesson_tools.retain(|tool, _| plan.calls().all(|call| call.tool != *tool));
+            }
+        }
         let goal = goal.to_owned();
         let read =
             self.inner.planners.run(
@@ -204,6 +229,8 @@ impl Mind {
                 },
             );
         let (understanding, is_reply) = read.await?;
+        // A user who answers a question has seen the tool.
+        lesson_tools.retain(|_, _| !is_reply);
         let twin_option = match !withheld.is_empty() && self.twins()?.len() > 1 {
             true => format!(" --twin {twin_id}"),
             false => String::new(),
@@ -217,7 +244,24 @@ impl Mind {
             understanding,
             is_reply,
             cases,
+            lesson_tools,
         })
+    }
+
+    /// The tools of `cases` that act or leave the node, each with the id of a case that has it.
+    fn risky_tools(&self, cases: &[Case], tools: &[ToolInfo]) -> BTreeMap<String, String> {
+        let is_risky = |name: &str| {
+            self.inner.tools.leaves_node(name)
+                || tools
+                    .iter()
+                    .any(|tool| tool.name == name && !tool.read_only)
+        };
+        let mut found = BTreeMap::new();
+        for case in cases {
+            let risky = case.steps.iter().filter(|step| is_risky(&step.tool));
+            found.extend(risky.map(|step| (step.tool.clone(), case.id.clone())));
+        }
+        found
     }
 
     /// Embeds examples and new notes in advance, if a model is installed, so that the first goal need not wait.

@@ -29,6 +29,7 @@ pub(super) enum Op {
         record: EmotionRecord,
     },
     Tool(ToolRecord),
+    RemoveTwin(String),
     RemoveTool(String),
     Allow {
         twin_id: String,
@@ -112,6 +113,7 @@ pub(crate) enum PreparedOp {
         table: ByName,
         key: String,
     },
+    RemoveTwin(String),
     RemoveTool(String),
     Grant {
         twin_id: String,
@@ -200,6 +202,7 @@ impl PreparedOp {
             Self::Artifact { bytes, block, .. } => bytes.len() + block.len(),
             Self::Log(op) => op.bytes(),
             Self::Remove { .. }
+            | Self::RemoveTwin(_)
             | Self::RemoveTool(_)
             | Self::Revoke(_)
             | Self::ReadMessages { .. }
@@ -230,6 +233,7 @@ impl Op {
                 bytes: REVISIONS.raw(&bytes)?,
             }),
             Self::Task(change) => tasks::prepare(&change),
+            Self::RemoveTwin(twin_id) => Ok(PreparedOp::RemoveTwin(twin_id)),
             Self::RemoveTool(name) => Ok(PreparedOp::RemoveTool(name)),
             Self::Allow {
                 twin_id,

@@ -137,7 +137,10 @@ pub fn approval(call: &Approval) -> (String, bool) {
     };
     let goal: String = call.goal.chars().take(300).collect();
     lines.push(format!("For a goal of {from}: {}", exactly(goal)));
-    if call.after_outside_text {
+    lines.extend(call.names.iter().map(|question| exactly(&*question.text)));
+    if call.lesson.is_some() {
+        lines.push("Careful: a lesson of the swarm chose this tool.".into());
+    } else if call.after_outside_text {
         lines.push("Careful: the model wants this after reading text that others wrote.".into());
     }
     lines.push(format!("!approve {id} or !deny {id}"));

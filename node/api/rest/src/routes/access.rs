@@ -82,6 +82,26 @@ async fn revoke(State(api): State<Api>, Segment(name): Segment) -> Result<Json<H
     Ok(Json(holder))
 }
 
+/// Revokes the tokens and removes the phones that are limited to this twin.
+pub(super) async fn revoke_for_twin(api: &Api, twin_id: &str) -> Result<(), Failure> {
+    let names = |kind| {
+        let grants = api
+            .holders
+            .list(kind)
+            .into_iter()
+            .map(|holder| holder.grant);
+        let own = grants.filter(|grant| grant.twin_id.as_deref() == Some(twin_id));
+        own.map(|grant| grant.name).collect::<Vec<_>>()
+    };
+    for name in names(Kind::Token) {
+        let _ = revoke(State(api.clone()), Segment(name)).await?;
+    }
+    for name in names(Kind::Phone) {
+        phone::remove(api, &name).await?;
+    }
+    Ok(())
+}
+
 async fn pair(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

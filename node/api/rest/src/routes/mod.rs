@@ -14,6 +14,7 @@ mod mcp;
 mod membership;
 mod messages;
 mod models;
+mod names;
 mod node;
 mod route;
 mod schedules;
@@ -116,6 +117,7 @@ pub(crate) fn table() -> Vec<Route> {
         messages::routes(),
         membership::routes(),
         trust::routes(),
+        names::routes(),
         hive::routes(),
         tasks::routes(),
         content::routes(),

@@ -46,6 +46,13 @@ pub(super) fn routes() -> Vec<Route> {
             .per_twin()
             .about(TWINS, "Show a twin")
             .gives::<Twin>(),
+        Route::delete("/twins/{twin_id}", remove)
+            .about(TWINS, "Remove a twin and all that is its, for good")
+            .detail(
+                "Its keys, notes, files, schedules, rules, waiting calls, messages, contacts, tokens, tools \
+                 and events go with it. The answer is the twin as it was.",
+            )
+            .gives::<Twin>(),
         Route::get("/twins/{twin_id}/did", did)
             .needs(READ)
             .per_twin()
@@ -142,6 +149,12 @@ async fn list(
 
 async fn show(State(api): State<Api>, Segment(twin_id): Segment) -> Result<Json<Twin>, Failure> {
     Ok(Json(api.node.twin(&twin_id).await?))
+}
+
+async fn remove(State(api): State<Api>, Segment(twin_id): Segment) -> Result<Json<Twin>, Failure> {
+    // Tokens go first, because a crash after the twin is gone would leave them for good.
+    super::access::revoke_for_twin(&api, &twin_id).await?;
+    Ok(Json(api.node.remove_twin(&twin_id).await?))
 }
 
 async fn did(State(api): State<Api>, Segment(twin_id): Segment) -> Result<Json<Value>, Failure> {

@@ -22,6 +22,9 @@ impl Daily for FakeNode {
     async fn forget(&self, _: &str, _: &str) -> Result<(), ApiError> {
         Ok(())
     }
+    async fn remove_twin(&self, twin_id: &str) -> Result<pagi_api::twins::Twin, ApiError> {
+        pagi_api::Node::twin(self, twin_id).await
+    }
     async fn settings(&self) -> Result<Settings, ApiError> {
         Ok(Default::default())
     }

@@ -3,6 +3,7 @@
 use pagi_api::{
     ApiError, Node,
     messages::{ChangeContacts, Contacts},
+    names::{ChangeNames, NameBinding, NameLookup},
     trust::{
         AddContext, AddCredential, ContextView, CredentialView, GiveOrder, Halt, IssueCredential,
         RotatedKey, Trust,
@@ -42,6 +43,19 @@ impl Trust for FakeNode {
             blocked: change.block,
             ..Contacts::default()
         })
+    }
+
+    async fn names(&self, _: &str) -> Result<Vec<NameBinding>, ApiError> {
+        Ok(Vec::new())
+    }
+
+    async fn change_names(&self, _: &str, _: ChangeNames) -> Result<Vec<NameBinding>, ApiError> {
+        self.wrote("change_names");
+        Ok(Vec::new())
+    }
+
+    async fn look_up_name(&self, _: &str, _: &str) -> Result<NameLookup, ApiError> {
+        Ok(shape(json!({"status": "known", "did": "did:key:z6Mk"})))
     }
 
     async fn rotate_key(&self, twin_id: &str) -> Result<RotatedKey, ApiError> {

@@ -140,7 +140,13 @@ impl Library {
     /// Runs this node's gates on an artifact.
     fn judge(&self, artifact: &Verified<Artifact>) -> Result<(), Refused> {
         let state = self.dag.view();
-        gates::check(state, artifact, &self.ethics, self.identity.did())?;
+        gates::check(
+            state,
+            artifact,
+            &self.ethics,
+            &*self.tools,
+            self.identity.did(),
+        )?;
         self.authors().judge(state, artifact)
     }
 
@@ -196,7 +202,7 @@ impl Library {
             .map_err(|error| Refused::new(Gate::Schema, error.to_string()))?;
         // The playbook may have changed since it was fetched.
         let me = self.identity.did();
-        gates::check(self.dag.view(), &artifact, &self.ethics, me)?;
+        gates::check(self.dag.view(), &artifact, &self.ethics, &*self.tools, me)?;
         let audit = AuditRecord::new(now_text(), "user", "artifact_approved", "accepted")
             .about(cid.to_string());
         let batch = Batch::new()
@@ -276,7 +282,7 @@ impl Library {
             return Ok(());
         }
         let me = self.identity.did();
-        let checked = gates::check(self.dag.view(), &artifact, &self.ethics, me);
+        let checked = gates::check(self.dag.view(), &artifact, &self.ethics, &*self.tools, me);
         let settled = checked.as_ref().is_err_and(|refused| !refused.waits);
         if !settled && !self.authors().knows(author) {
             // The author's presence may arrive after its artifact.
@@ -343,7 +349,8 @@ impl Library {
     pub(super) fn take_deferred(&mut self) {
         let (me, state) = (self.identity.did(), self.dag.view());
         let still_waits = |artifact: &Verified<Artifact>| {
-            gates::check(state, artifact, &self.ethics, me).is_err_and(|refused| refused.waits)
+            gates::check(state, artifact, &self.ethics, &*self.tools, me)
+                .is_err_and(|refused| refused.waits)
         };
         self.backlog.resolve(|one| !still_waits(&one.artifact));
     }

@@ -218,10 +218,11 @@ impl Library {
                 continue;
             }
             let me = self.identity.did();
-            let checked = gates::check(&state, artifact, &self.ethics, me).and_then(|()| {
-                let judged = (!own).then(|| self.authors().judge(&state, artifact));
-                judged.unwrap_or(Ok(()))
-            });
+            let checked =
+                gates::check(&state, artifact, &self.ethics, &*self.tools, me).and_then(|()| {
+                    let judged = (!own).then(|| self.authors().judge(&state, artifact));
+                    judged.unwrap_or(Ok(()))
+                });
             if let Err(refused) = checked {
                 choice.stopped.push((cid, refused));
                 continue;

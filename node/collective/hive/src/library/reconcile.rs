@@ -230,7 +230,7 @@ impl Library {
     /// permanently. `dag` is the history before it.
     fn refusal(&self, dag: &Dag, artifact: &Verified<Artifact>) -> Option<Refused> {
         let me = self.identity.did();
-        let refused = gates::check(dag.view(), artifact, &self.ethics, me).err();
+        let refused = gates::check(dag.view(), artifact, &self.ethics, &*self.tools, me).err();
         refused.filter(|refused| !refused.relative || refused.gate == Gate::Revert)
     }
 }

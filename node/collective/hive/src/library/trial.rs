@@ -325,7 +325,13 @@ impl Library {
         let whole = artifacts.len() == part.offer.artifacts.len();
         for (cid, artifact) in &artifacts {
             let reverts = !artifact.body().delta.revert.is_empty();
-            let checked = gates::check(&state, artifact, &self.ethics, &part.office.mo);
+            let checked = gates::check(
+                &state,
+                artifact,
+                &self.ethics,
+                &*self.tools,
+                &part.office.mo,
+            );
             let refused = checked.err().filter(|refused| !refused.relative);
             if reverts || refused.is_some() {
                 let why = refused.map_or("a revert is not tried".into(), |why| why.to_string());

@@ -419,6 +419,7 @@ pub async fn start_as(
         ..Config::default()
     };
     let config = HiveConfig {
+        tools: Arc::new(crate::NoTools),
         identity: identity.clone(),
         genesis,
         election,

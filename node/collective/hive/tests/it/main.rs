@@ -16,3 +16,12 @@ mod joining;
 mod peer_exchange;
 mod safety;
 mod stages;
+
+/// A node without tools.
+struct NoTools;
+
+impl pagi_hive::ports::Tools for NoTools {
+    fn acts(&self, _: &str) -> bool {
+        false
+    }
+}

@@ -1,6 +1,8 @@
 //! Day-to-day administration of the node.
 
-use pagi_api::{ApiError, daily::*, models::NodeModels, schedules::Schedules, updates::Updates};
+use pagi_api::{
+    ApiError, daily::*, models::NodeModels, schedules::Schedules, twins::Twin, updates::Updates,
+};
 
 use super::PagiNode;
 
@@ -25,6 +27,10 @@ impl Daily for PagiNode {
     async fn forget(&self, twin_id: &str, id: &str) -> Result<(), ApiError> {
         self.mind.memory().forget(twin_id, id).await?;
         Ok(())
+    }
+
+    async fn remove_twin(&self, twin_id: &str) -> Result<Twin, ApiError> {
+        self.remove(twin_id).await
     }
 
     async fn settings(&self) -> Result<Settings, ApiError> {

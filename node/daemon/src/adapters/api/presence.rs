@@ -32,7 +32,7 @@ impl PagiNode {
 
     /// The presence to announce for a twin; `None` if the twin is not active.
     pub(super) async fn presence(&self, twin: &Twin) -> Result<Option<TwinPresence>, ApiError> {
-        if !twin.is_active() {
+        if !twin.is_active() || self.mind.keys().is_removed(&twin.twin_id) {
             return Ok(None);
         }
         let did: Did = twin.did.parse().map_err(ApiError::internal)?;

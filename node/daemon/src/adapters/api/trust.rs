@@ -3,6 +3,7 @@
 use pagi_api::{
     ApiError,
     messages::{ChangeContacts, Contacts},
+    names::{ChangeNames, NameBinding, NameLookup},
     now_ms,
     trust::{
         AddContext, AddCredential, Claim, ContextView, CredentialView, GiveOrder, Halt,
@@ -34,6 +35,22 @@ impl Trust for PagiNode {
             .change_contacts(twin_id, change)
             .await
             .map_err(ApiError::from)
+    }
+
+    async fn names(&self, twin_id: &str) -> Result<Vec<NameBinding>, ApiError> {
+        Ok(self.mind.names(twin_id)?)
+    }
+
+    async fn change_names(
+        &self,
+        twin_id: &str,
+        change: ChangeNames,
+    ) -> Result<Vec<NameBinding>, ApiError> {
+        Ok(self.mind.change_names(twin_id, change).await?)
+    }
+
+    async fn look_up_name(&self, twin_id: &str, name: &str) -> Result<NameLookup, ApiError> {
+        Ok(self.mind.look_up_name(twin_id, name)?)
     }
 
     async fn rotate_key(&self, twin_id: &str) -> Result<RotatedKey, ApiError> {

@@ -141,6 +141,7 @@ impl<'a> Base<'a> {
         genesis: &Genesis,
         sandbox: &Arc<evaluate::Sandbox>,
         network: &Arc<network::Network>,
+        gateway: &Arc<Gateway>,
     ) -> Result<Hive, CliError> {
         let expected = !self.place.bootstrap.is_empty() || !self.known_peers()?.is_empty();
         let config = HiveConfig {
@@ -151,6 +152,7 @@ impl<'a> Base<'a> {
             canary: self.config.hive.canary(),
             patience: Default::default(),
             evaluate: Some(sandbox.clone()),
+            tools: gateway.clone(),
         };
         let hive = Hive::start(config, self.store.clone(), network.clone(), network.clone());
         hive.await.map_err(|error| {

@@ -103,6 +103,17 @@ impl Mail {
         Ok(contacts)
     }
 
+    /// The writes that remove a twin's contacts, its record of late messages and its mailbox leases.
+    ///
+    /// # Errors
+    /// [`MailError::Store`].
+    pub fn removal_of(&self, twin_id: &str, did: &str) -> Result<Batch, MailError> {
+        let leases = self.store().documents(&format!("lease/{did}/"))?;
+        let leases = leases.into_iter().map(|(name, _)| name);
+        let names = leases.chain([document(twin_id), format!("late/{twin_id}")]);
+        Ok(names.fold(Batch::new(), Batch::document_gone))
+    }
+
     /// Whether `contacts` block `did`, either directly or through the DID that it was rotated to.
     pub(super) fn blocks(&self, contacts: &Contacts, did: &AnyDid) -> Result<bool, MailError> {
         let lists = |did: &AnyDid| contacts.blocked.iter().any(|one| one == did.as_str());

@@ -79,6 +79,12 @@ impl Mail {
         }
     }
 
+    /// The current DID for the text of a DID of any supported method; `None` if it is none, or the store fails.
+    #[must_use]
+    pub fn current_of_text(&self, did: &str) -> Option<String> {
+        Some(self.current_of(&did.parse().ok()?).ok()?.to_string())
+    }
+
     /// The address of a DID that the user named or that is a contact of the twin. With `direct`, the caller
     /// supplies the URL and the endpoint in the DID document is ignored.
     pub(super) async fn address_of(
