@@ -26,7 +26,7 @@ without pagi-store libp2p wasmtime axum
 for engine in pagi-model pagi-inference; do
     without "$engine" libp2p wasmtime axum redb pagi-store
 done
-for part in pagi-identity pagi-permission; do
+for part in pagi-backup pagi-identity pagi-permission; do
     without "$part" libp2p wasmtime axum pagi-twin pagi-mail pagi-model
 done
 without pagi-twin libp2p wasmtime axum pagi-mail

@@ -3,7 +3,7 @@
 use std::{
     ffi::OsString,
     io::{IsTerminal, Write},
-    path::PathBuf,
+    path::{Path, PathBuf},
 };
 
 use serde::Serialize;
@@ -54,10 +54,7 @@ impl Context {
 
     /// The `pagi` command for this data directory, with `--data-dir` unless it is the default one.
     pub fn program(&self) -> String {
-        match default_data_dir() {
-            Ok(usual) if usual == self.data_dir => "pagi".to_owned(),
-            _ => format!("pagi --data-dir {}", word(&self.data_dir.to_string_lossy())),
-        }
+        program_for(&self.data_dir)
     }
 
     /// A client for the node: TCP with `--control`, otherwise the unix socket in the data directory.
@@ -168,6 +165,14 @@ pub(super) fn write_stderr(text: &str) {
 pub(super) fn write_stderr_part(text: &str) {
     let mut out = anstream::stderr().lock();
     let _ = write!(out, "{text}").and_then(|()| out.flush());
+}
+
+/// The `pagi` command for `data_dir`, with `--data-dir` unless it is the default one.
+pub(super) fn program_for(data_dir: &Path) -> String {
+    match default_data_dir() {
+        Ok(usual) if usual == data_dir => "pagi".to_owned(),
+        _ => format!("pagi --data-dir {}", word(&data_dir.to_string_lossy())),
+    }
 }
 
 /// Quotes `text` as one shell word.

@@ -6,9 +6,11 @@
 mod budgets;
 mod local;
 mod offline;
+mod recovery;
 mod remote;
 
 use pagi_api::twins::Twin;
+use pagi_store::Store;
 use serde::Serialize;
 use serde_json::json;
 
@@ -88,6 +90,9 @@ impl Check {
 /// Runs every check and shows what it found.
 pub async fn doctor(ctx: &Context) -> anyhow::Result<()> {
     let mut checks = local::checks(&ctx.data_dir);
+    if Store::exists(&ctx.data_dir) {
+        checks.push(recovery::snapshots(&ctx.data_dir));
+    }
     match ctx.client() {
         Ok(client) => {
             let asked = remote::checks(&client).await;
@@ -104,6 +109,7 @@ pub async fn doctor(ctx: &Context) -> anyhow::Result<()> {
                 && let Ok(twins) = client.get::<Vec<Twin>>("/twins").await
             {
                 checks.push(local::twin_keys(&ctx.data_dir, &twins));
+                checks.extend(recovery::recovered_twin(&ctx.data_dir, &twins));
             }
         }
         Err(error) => checks.push(Check::fail("control token", error.cause, error.next)),

@@ -4,20 +4,16 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use pagi_api::{now_text, trust::RotatedKey};
-use pagi_identity::{
-    Backup, BackupTwin, KeyStore,
-    rotation::{restore_rotations, rotations_of},
-};
-use pagi_store::{Store, TwinRecord};
+use pagi_api::trust::RotatedKey;
+use pagi_identity::KeyStore;
+use pagi_store::{Store, StoreError};
 use serde_json::json;
 
-use super::{CliError, Context, context::read_input, select::TwinArg};
+use super::{CliError, Context, select::TwinArg};
 use crate::{
     client::encode,
-    lost_keys,
     passphrase::{self, Source},
-    render,
+    render, store_advice,
 };
 
 /// Where a passphrase comes from.
@@ -49,10 +45,6 @@ pub enum KeyCommand {
         #[command(flatten)]
         passphrase: PassphraseArg,
     },
-    /// Write a backup of every key, under a passphrase of its own
-    Export(ExportArgs),
-    /// Put the keys of a backup in place
-    Import(ImportArgs),
     /// Give a twin another key, signed by the old one and the new one, and tell the swarm
     Rotate {
         #[command(flatten)]
@@ -66,33 +58,6 @@ pub struct EncryptArgs {
     /// Read the new passphrase from this file [default: PAGI_PASSPHRASE, or it is asked for]
     #[arg(long, value_name = "FILE")]
     new_passphrase_file: Option<PathBuf>,
-    #[command(flatten)]
-    passphrase: PassphraseArg,
-}
-
-/// `pagi key export`.
-#[derive(Debug, Args)]
-pub struct ExportArgs {
-    /// The file to write
-    file: PathBuf,
-    /// Read the backup's passphrase from this file [default: PAGI_PASSPHRASE, or it is asked for]
-    #[arg(long, value_name = "FILE")]
-    backup_passphrase_file: Option<PathBuf>,
-    #[command(flatten)]
-    passphrase: PassphraseArg,
-}
-
-/// `pagi key import`.
-#[derive(Debug, Args)]
-pub struct ImportArgs {
-    /// The backup
-    file: PathBuf,
-    /// Replace keys that are there
-    #[arg(long)]
-    force: bool,
-    /// Read the backup's passphrase from this file [default: PAGI_PASSPHRASE, or it is asked for]
-    #[arg(long, value_name = "FILE")]
-    backup_passphrase_file: Option<PathBuf>,
     #[command(flatten)]
     passphrase: PassphraseArg,
 }
@@ -114,8 +79,6 @@ pub async fn key(command: KeyCommand, ctx: &Context) -> anyhow::Result<()> {
             store.close().await;
             ctx.show(&json!({"encrypted": false}), || told(false).to_owned())
         }
-        KeyCommand::Export(args) => export(args, ctx).await,
-        KeyCommand::Import(args) => import(args, ctx).await,
         KeyCommand::Rotate { twin } => {
             let client = ctx.client()?;
             let twin = twin.resolve(&client).await?;
@@ -153,33 +116,15 @@ fn idle(ctx: &Context) -> Result<Store, CliError> {
         })?;
     }
     Store::open(&ctx.data_dir).map_err(|error| {
+        let next = match error {
+            StoreError::InUse { .. } => "stop the node that uses it first".to_owned(),
+            _ => store_advice(&error),
+        };
         CliError::new(
             format!("the data directory cannot be used now: {error}"),
-            "stop the node that uses it first",
+            next,
         )
     })
-}
-
-/// Creates a file that only its owner may read. Fails if the file exists.
-fn write_new(path: &std::path::Path, text: &str) -> Result<(), CliError> {
-    use std::io::Write;
-
-    let mut options = std::fs::OpenOptions::new();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options
-        .open(path)
-        .and_then(|mut file| {
-            file.write_all(text.as_bytes())?;
-            file.sync_all()
-        })
-        .map_err(|error| {
-            CliError::new(
-                format!("cannot write {}: {error}", path.display()),
-                "choose a file that is not there yet",
-            )
-        })
 }
 
 async fn encrypt(args: EncryptArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -210,93 +155,6 @@ async fn encrypt(args: EncryptArgs, ctx: &Context) -> anyhow::Result<()> {
         format!(
             "{} from now on the node needs the passphrase to start",
             render::good("encrypted:")
-        )
-    })
-}
-
-async fn export(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
-    let ExportArgs {
-        file,
-        backup_passphrase_file,
-        passphrase,
-    } = args;
-    let store = idle(ctx)?;
-    let keys = passphrase::open_keys(&ctx.data_dir, &passphrase.source())?;
-    let source = Source {
-        file: backup_passphrase_file,
-    };
-    let secret = source.get_new("Passphrase for the backup: ")?;
-    let twins: Vec<BackupTwin> = store
-        .list_twins()?
-        .into_iter()
-        .map(|twin| BackupTwin::new(twin.twin_id, twin.did, twin.state, twin.created_at))
-        .collect();
-    let count = twins.len();
-    let mut documents = pagi_trust::revocations::all(&store)?;
-    for twin in &twins {
-        let earlier = keys
-            .earlier_keys(&twin.twin_id)
-            .map_err(|error| passphrase::explain(&error))?;
-        documents.extend(rotations_of(&store, &earlier)?);
-    }
-    let text = keys
-        .export(twins, documents, &secret)
-        .map_err(|error| passphrase::explain(&error))?;
-    store.close().await;
-    write_new(&file, &text)?;
-    let document = json!({"file": file, "twins": count});
-    ctx.show(&document, || {
-        format!(
-            "{} the node's key and those of {} are in {}",
-            render::good("written:"),
-            render::count(count, "twin"),
-            file.display()
-        )
-    })
-}
-
-async fn import(args: ImportArgs, ctx: &Context) -> anyhow::Result<()> {
-    let ImportArgs {
-        file,
-        force,
-        backup_passphrase_file,
-        passphrase,
-    } = args;
-    let text = read_input(&file.into_os_string())?;
-    let store = idle(ctx)?;
-    let keys = passphrase::open_keys(&ctx.data_dir, &passphrase.source())?;
-    let source = Source {
-        file: backup_passphrase_file,
-    };
-    let secret = source.get("Passphrase of the backup: ")?;
-    let backup = Backup::open(&text, &secret).map_err(|error| passphrase::explain(&error))?;
-    let node = backup
-        .node_did()
-        .map_err(|error| passphrase::explain(&error))?;
-    lost_keys::fits(&store, &node)?;
-    keys.import(&backup, force)
-        .map_err(|error| passphrase::explain(&error))?;
-    let count = backup.twins.len();
-    for twin in &backup.twins {
-        // Restore the twin's record along with its key. An existing twin keeps its state.
-        let known = store.get_twin(&twin.twin_id)?;
-        let record = TwinRecord {
-            twin_id: twin.twin_id.clone(),
-            did: twin.did.clone(),
-            state: known.map_or_else(|| twin.state.clone(), |known| known.state),
-            created_at: twin.created_at.clone(),
-            updated_at: now_text(),
-        };
-        store.put_twin(record).await?;
-    }
-    restore_rotations(&store, &backup.documents).await?;
-    pagi_trust::revocations::restore(&store, backup.documents).await?;
-    store.close().await;
-    ctx.show(&json!({"twins": count}), || {
-        format!(
-            "{} the node's key and those of {}",
-            render::good("restored:"),
-            render::count(count, "twin")
         )
     })
 }

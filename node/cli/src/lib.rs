@@ -11,6 +11,7 @@ mod agent;
 mod approvals;
 mod artifact;
 mod ask;
+mod backup;
 mod c_library;
 mod client;
 mod completions;
@@ -69,7 +70,7 @@ pub use self::{
     error::{CliError, OutputClosed},
     launch::{DemoArgs, NodeProgram, Ready, RunArgs, is_loopback},
     model::offer_model,
-    store_advice::store_advice,
+    store_advice::{check_restore_finished, store_advice},
     swarm::accept_again,
 };
 
@@ -223,6 +224,10 @@ enum Command {
     /// Credentials: what a twin vouches for
     #[command(subcommand)]
     Cred(cred::CredCommand),
+    /// Write the whole node into one encrypted file, also while it runs
+    Backup(backup::BackupArgs),
+    /// Bring a node back from a backup, or from one of its own snapshots
+    Restore(backup::RestoreArgs),
     /// The private keys of the node and its twins
     #[command(subcommand)]
     Key(key::KeyCommand),
@@ -392,6 +397,8 @@ async fn dispatch(
         Command::Msg(command) => msg::msg(command, ctx).await,
         Command::Cred(command) => cred::cred(command, ctx).await,
         Command::Did(args) => did::did(args, ctx),
+        Command::Backup(args) => backup::backup(args, ctx).await,
+        Command::Restore(args) => backup::restore(args, ctx).await,
         Command::Key(command) => key::key(command, ctx).await,
         Command::Stop(args) => halt::stop(args, ctx).await,
         Command::Resume(args) => halt::resume(args, ctx).await,

@@ -8,6 +8,10 @@ use serde_json::json;
 
 use crate::CliError;
 
+/// What to do about a key that is missing or damaged.
+pub const RESTORE_KEY: &str = "unpack a backup with `pagi restore FILE --data-dir OTHER` and copy the key from there; \
+    without one, start a new node with another --data-dir";
+
 /// The setting that holds the node's DID.
 const SETTING: &str = "node_did";
 
@@ -20,7 +24,7 @@ pub fn missing(data_dir: &Path, store: &Store) -> Result<(), CliError> {
     let lost = |file: &Path, whose: String| {
         CliError::new(
             format!("the key {} is missing: {whose}", file.display()),
-            "restore the file from a backup; without it, start anew with another --data-dir",
+            RESTORE_KEY,
         )
     };
     let node = keys.join("node.key");
@@ -53,20 +57,6 @@ pub async fn remember(store: &Store, did: &Did) -> Result<(), CliError> {
             .put_setting(SETTING, json!(did))
             .await
             .map_err(|error| unread(&error)),
-    }
-}
-
-/// Checks that `store` belongs to the node `did`, or that no node has used it yet.
-///
-/// # Errors
-/// [`CliError`] if it belongs to another node, or the store fails.
-pub fn fits(store: &Store, did: &Did) -> Result<(), CliError> {
-    match known(store)? {
-        Some(known) if known != did.as_str() => Err(CliError::new(
-            format!("the backup is of the node {did}, but the data here is of {known}"),
-            "import it into an empty directory (--data-dir DIR), and start the node with that",
-        )),
-        _ => Ok(()),
     }
 }
 

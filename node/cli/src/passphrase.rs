@@ -21,7 +21,7 @@ const MAX_BYTES: u64 = 4096;
 const COMMAND: &str = "PAGI_PASSPHRASE_COMMAND";
 const NEXT: &str = "set PAGI_PASSPHRASE or PAGI_PASSPHRASE_COMMAND, give --passphrase-file FILE, or run it at a terminal to be asked";
 
-/// Where the passphrase of a node's keys comes from.
+/// Where the passphrase of a node's keys, or of a backup, comes from.
 #[derive(Clone, Debug, Default)]
 pub struct Source {
     /// The file that holds it.
@@ -148,7 +148,7 @@ fn ask(what: &str) -> Result<Passphrase, CliError> {
     let stdin = std::io::stdin();
     if !stdin.is_terminal() {
         return Err(CliError::new(
-            "the keys of this node are encrypted and there is no passphrase",
+            "a passphrase is needed, and there is no terminal to ask at",
             NEXT,
         ));
     }
@@ -203,8 +203,6 @@ pub fn explain(error: &KeyError) -> CliError {
     let next = match error {
         KeyError::Locked => NEXT,
         KeyError::Vault { .. } => "give the right passphrase, or restore the keys from a backup",
-        KeyError::Backup(_) => "give the passphrase the backup was made with",
-        KeyError::Occupied(_) => "choose an empty --data-dir, or replace the keys with --force",
         KeyError::Exposed { .. } => "run `chmod 600` on it",
         _ => "restore them from a backup, or choose another --data-dir",
     };

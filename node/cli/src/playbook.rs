@@ -187,7 +187,7 @@ fn stopped_store(ctx: &Context) -> Result<Option<Store>, CliError> {
         Err(StoreError::InUse { .. }) => Ok(None),
         Err(error) => Err(CliError::new(
             format!("the store cannot be opened: {error}"),
-            "restore the data directory from a backup",
+            crate::store_advice(&error),
         )),
     }
 }

@@ -52,6 +52,7 @@ const FREE_ROOM_EVERY: u64 = 120;
 pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
     let start = Instant::now();
     let traces = crate::telemetry::start(ctx.verbose);
+    pagi_cli::check_restore_finished(&ctx.data_dir)?;
     make_data_dir(&ctx.data_dir)?;
     let chosen = process::choose_build(&args, ctx).await;
     let _watchdog = process::feed_watchdog();

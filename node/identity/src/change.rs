@@ -149,7 +149,7 @@ impl KeyStore {
         }
         // Sealed keys are bound to their names, so they are rewritten, not renamed. The next key is deleted last:
         // until then, all of this can be retried.
-        self.succeed(&name, &*self.load(&next)?, Vec::new())?;
+        self.succeed(&name, &*self.load(&next)?)?;
         let path = self.path(&next);
         fs::remove_file(&path).map_err(|source| KeyError::Io {
             path: path.clone(),
@@ -192,7 +192,7 @@ impl KeyStore {
     }
 
     /// The seeds of the keys that preceded the key called `name`, newest first.
-    pub(super) fn earlier_seeds(&self, name: &str) -> Result<Vec<Zeroizing<[u8; 32]>>, KeyError> {
+    fn earlier_seeds(&self, name: &str) -> Result<Vec<Zeroizing<[u8; 32]>>, KeyError> {
         (0..MAX_EARLIER)
             .map(|at| earlier_key(name, at))
             .take_while(|earlier| self.path(earlier).exists())
@@ -200,20 +200,15 @@ impl KeyStore {
             .collect()
     }
 
-    /// Puts a key in force for a twin. The replaced key becomes the newest earlier key, and `older` is appended
-    /// after the known ones. Beyond the limit, the oldest are dropped. Safe to retry after an interruption.
-    pub(super) fn succeed(
-        &self,
-        name: &str,
-        seed: &[u8; 32],
-        older: Vec<Zeroizing<[u8; 32]>>,
-    ) -> Result<(), KeyError> {
+    /// Puts a key in force for a twin. The replaced key becomes the newest earlier key. Beyond the limit, the
+    /// oldest are dropped. Safe to retry after an interruption.
+    fn succeed(&self, name: &str, seed: &[u8; 32]) -> Result<(), KeyError> {
         let mut earlier = Vec::new();
         if self.path(name).exists() {
             earlier.push(self.load(name)?);
             earlier.retain(|current| **current != *seed);
         }
-        for one in self.earlier_seeds(name)?.into_iter().chain(older) {
+        for one in self.earlier_seeds(name)? {
             if !earlier.contains(&one) {
                 earlier.push(one);
             }
@@ -331,7 +326,7 @@ mod tests {
         // Another time, and once more where that ended before the next key was taken away.
         let last = keys.next_twin("a").unwrap();
         let seed = keys.load("twins/a~next").unwrap();
-        keys.succeed("twins/a", &seed, Vec::new()).unwrap();
+        keys.succeed("twins/a", &seed).unwrap();
         keys.advance_twin("a").unwrap();
         assert_eq!(keys.new_twin("a").unwrap().did(), last.did());
         let both = [next.did().clone(), old.did().clone()];
@@ -340,9 +335,11 @@ mod tests {
         assert_eq!(earlier(&keys), both);
 
         // There is an end to them.
-        let older = (0..40_u8).map(|n| Zeroizing::new([n; 32])).collect();
-        keys.succeed("twins/a", &seed, older).unwrap();
+        for n in 0..40 {
+            keys.succeed("twins/a", &[n; 32]).unwrap();
+        }
         let kept = earlier(&keys);
-        assert_eq!((kept.len(), &kept[..2]), (MAX_EARLIER, &both[..]));
+        let replaced_last = SigningIdentity::from_seed(&[38; 32]);
+        assert_eq!((kept.len(), &kept[0]), (MAX_EARLIER, replaced_last.did()));
     }
 }

@@ -4,8 +4,8 @@
 //! If there is a vault, unsealed keys are sealed at the next start. So an interrupted [`KeyStore::encrypt`] is
 //! completed, and an interrupted [`KeyStore::decrypt`] is undone.
 
-mod backup;
 mod change;
+mod recovery;
 mod removal;
 pub mod rotation;
 pub mod vault;
@@ -20,7 +20,7 @@ use std::{
 use pagi_messages::SigningIdentity;
 use zeroize::Zeroizing;
 
-pub use self::backup::{Backup, BackupTwin};
+pub use self::recovery::{RECOVERED_AT, twin_key_files};
 pub use self::removal::was_removed;
 use self::vault::{MAX_SEALED_BYTES, Passphrase, Vault, VaultError};
 
@@ -68,9 +68,6 @@ pub enum KeyError {
         /// Why.
         source: VaultError,
     },
-    /// A backup does not open, or cannot be made.
-    #[error("the backup: {0}")]
-    Backup(VaultError),
     /// A twin's key is not there, or another one is in its place.
     #[error("the key of {did} is not in {path}: restore the file from a backup")]
     Lost {
@@ -79,9 +76,6 @@ pub enum KeyError {
         /// Whose it is.
         did: String,
     },
-    /// Another key is in that place.
-    #[error("there is another key for `{0}` already")]
-    Occupied(String),
     /// The operating system gave no randomness.
     #[error("the operating system gave no randomness: {0}")]
     Random(String),

@@ -62,6 +62,12 @@ impl Passphrase {
         Self(Zeroizing::new(text[..end].to_owned()))
     }
 
+    /// Its text, for a cipher.
+    #[must_use]
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+
     /// Whether it is the same as another.
     #[must_use]
     pub fn is(&self, other: &Self) -> bool {
@@ -97,7 +103,7 @@ struct Cost {
 /// A passphrase-protected secret in its file format.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Locked {
+struct Locked {
     format: String,
     argon2id: Cost,
     salt: String,
@@ -177,11 +183,7 @@ fn decode(text: &str) -> Result<Vec<u8>, VaultError> {
 
 impl Locked {
     /// Locks `secret` under a passphrase; `name` says what it is.
-    pub(super) fn lock(
-        passphrase: &Passphrase,
-        name: &str,
-        secret: &[u8],
-    ) -> Result<Self, VaultError> {
+    fn lock(passphrase: &Passphrase, name: &str, secret: &[u8]) -> Result<Self, VaultError> {
         passphrase.check()?;
         let salt = random::<16>()?;
         let key = stretch(passphrase, salt.as_ref(), COST)?;
@@ -194,7 +196,7 @@ impl Locked {
     }
 
     /// Decrypts the secret.
-    pub(super) fn unlock(
+    fn unlock(
         &self,
         passphrase: &Passphrase,
         name: &str,

@@ -110,6 +110,9 @@ pub enum StoreError {
     /// reopening the store tells which.
     #[error("the database failed: {0}")]
     Database(#[source] Arc<redb::Error>),
+    /// The caller cancelled a copy of the store.
+    #[error("the copy was cancelled")]
+    Cancelled,
     /// The store was closed before the write was queued, or before the read.
     #[error("the store is closed")]
     Closed,

@@ -14,9 +14,10 @@ use std::{
 
 use redb::{Builder, Database, DatabaseError, StorageError};
 
-use crate::{error::StoreError, tables};
+use crate::{error::StoreError, migrations, tables};
 
-pub(crate) const DATABASE: &str = "pagi.redb";
+/// The name of the store's file in a data directory.
+pub const DATABASE: &str = "pagi.redb";
 const UNFINISHED: &str = "pagi.redb.new";
 const LOCK: &str = "pagi.lock";
 
@@ -36,18 +37,29 @@ pub(crate) struct Opened {
     pub(crate) lock: File,
 }
 
-/// Opens the store in `dir`, creating it if needed.
+/// Opens the store in `dir`, creating or migrating it if needed.
+pub(crate) fn open(dir: &Path) -> Result<Opened, StoreError> {
+    retry_while_in_use(|| open_once(dir))
+}
+
+/// Keeps every node out of the existing directory `dir` until the returned file is dropped.
 ///
+/// # Errors
+/// [`StoreError::InUse`], [`StoreError::Io`].
+pub fn lock_directory(dir: &Path) -> Result<File, StoreError> {
+    retry_while_in_use(|| lock(dir))
+}
+
 /// A newly forked child process holds copies of all locks until it calls `exec`, so a store that was just
 /// closed may briefly appear to be in use.
-pub(crate) fn open(dir: &Path) -> Result<Opened, StoreError> {
+fn retry_while_in_use<T>(attempt: impl Fn() -> Result<T, StoreError>) -> Result<T, StoreError> {
     for _ in 0..LOCK_TRIES {
-        match open_once(dir) {
+        match attempt() {
             Err(StoreError::InUse { .. }) => thread::sleep(LOCK_RETRY_INTERVAL),
             outcome => return outcome,
         }
     }
-    open_once(dir)
+    attempt()
 }
 
 fn open_once(dir: &Path) -> Result<Opened, StoreError> {
@@ -61,9 +73,10 @@ fn open_once(dir: &Path) -> Result<Opened, StoreError> {
         create(dir, &path)?;
     }
     restrict(&path).map_err(|error| StoreError::io(&path, error))?;
-    let db = open_database(dir, &path)?;
-    tables::check_schema(&db, &path)?;
+    let db = open_checked(&path, || builder().open(&path))?;
+    let version = tables::check_schema(&db, &path)?;
     tables::create_missing(&db)?;
+    migrations::migrate(&db, version)?;
     Ok(Opened { db, lock })
 }
 
@@ -93,7 +106,7 @@ fn create(dir: &Path, path: &Path) -> Result<(), StoreError> {
     let file = private().open(&unfinished).map_err(failed)?;
     let db = builder()
         .create(&unfinished)
-        .map_err(|error| open_error(dir, path, error))?;
+        .map_err(|error| open_error(path, error))?;
     tables::create_all(&db)?;
     db.close()?;
     file.sync_all().map_err(failed)?;
@@ -122,10 +135,14 @@ pub(crate) fn builder() -> Builder {
     builder
 }
 
-fn open_database(dir: &Path, path: &Path) -> Result<Database, StoreError> {
+/// Runs `open` for the file `path`, and reports a panic in it as damage.
+pub(crate) fn open_checked(
+    path: &Path,
+    open: impl FnOnce() -> Result<Database, DatabaseError>,
+) -> Result<Database, StoreError> {
     // A last resort: whatever the bytes on disk, the caller gets an error.
-    match catch_unwind(AssertUnwindSafe(|| builder().open(path))) {
-        Ok(opened) => opened.map_err(|error| open_error(dir, path, error)),
+    match catch_unwind(AssertUnwindSafe(open)) {
+        Ok(opened) => opened.map_err(|error| open_error(path, error)),
         Err(_) => Err(StoreError::Damaged {
             path: path.to_owned(),
             reason: "the database could not make sense of it".to_owned(),
@@ -133,7 +150,7 @@ fn open_database(dir: &Path, path: &Path) -> Result<Database, StoreError> {
     }
 }
 
-fn open_error(dir: &Path, path: &Path, error: DatabaseError) -> StoreError {
+fn open_error(path: &Path, error: DatabaseError) -> StoreError {
     let damaged = |reason: String| StoreError::Damaged {
         path: path.to_owned(),
         reason,
@@ -141,7 +158,7 @@ fn open_error(dir: &Path, path: &Path, error: DatabaseError) -> StoreError {
     match error {
         DatabaseError::DatabaseAlreadyOpen | DatabaseError::LockProtocolMismatch => {
             StoreError::InUse {
-                dir: dir.to_owned(),
+                dir: path.parent().unwrap_or(path).to_owned(),
             }
         }
         DatabaseError::Storage(StorageError::Io(error)) => match error.kind() {
@@ -153,7 +170,7 @@ fn open_error(dir: &Path, path: &Path, error: DatabaseError) -> StoreError {
 }
 
 /// Opens files for reading and writing, made with mode 0600 if they are not there.
-fn private() -> OpenOptions {
+pub(crate) fn private() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create(true).truncate(false);
     #[cfg(unix)]

@@ -15,6 +15,8 @@
 //! - [`tail`]: the event log as an endless, gapless stream;
 //! - `file`, `tables`, `record`: the file and its lock, the tables and their schema version, and
 //!   the versioned form of a record;
+//! - `migrations`: from earlier schema versions to this one;
+//! - `copy`, `inspect`: a consistent copy of an open store, and a check of such a file;
 //! - `writer`, `apply`, `events`: the writer thread, its changes to the tables, and eviction from a full event
 //!   log;
 //! - `paid`: writes that count against a storage budget;
@@ -23,13 +25,16 @@
 
 mod apply;
 pub mod batch;
+mod copy;
 mod deferred;
 mod documents;
 pub mod error;
 mod events;
 mod file;
+mod inspect;
 mod maintenance;
 pub mod messages;
+mod migrations;
 pub mod model;
 mod outsiders;
 mod paid;
@@ -49,8 +54,11 @@ mod power_loss;
 
 pub use batch::{Batch, BatchOutcome};
 pub use error::StoreError;
+pub use file::{DATABASE, lock_directory};
+pub use inspect::{Inspection, inspect};
 pub use maintenance::{Pruned, Retention};
 pub use messages::{InboxMessage, MessageFate, OutboxMessage, SettledMessage};
+pub use migrations::SCHEMA_VERSION;
 pub use model::{
     ArtifactRecord, AuditRecord, EmotionRecord, EventFilter, LoggedEvent, MemoryEntry, MemoryKind,
     Role, StoreLimits, ToolRecord, TwinRecord,
@@ -58,5 +66,4 @@ pub use model::{
 pub use record::MAX_RECORD_BYTES;
 pub use store::Store;
 pub use synced::LogKey;
-pub use tables::SCHEMA_VERSION;
 pub use tail::EventTail;

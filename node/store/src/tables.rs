@@ -7,10 +7,7 @@ use redb::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{error::StoreError, events, record};
-
-/// The schema version. Raise it for any change that an earlier version of the program would misread.
-pub const SCHEMA_VERSION: u64 = 1;
+use crate::{error::StoreError, events, migrations::SCHEMA_VERSION, record};
 
 /// A table of records. It knows its name, so that errors can say where a bad record is.
 #[derive(Clone, Copy, Debug)]
@@ -166,8 +163,14 @@ pub(crate) fn begin_durable(db: &Database) -> Result<WriteTransaction, StoreErro
 pub(crate) fn create_all(db: &Database) -> Result<(), StoreError> {
     let txn = begin_durable(db)?;
     create_each(&txn)?;
-    txn.open_table(SCHEMA)?.insert(VERSION, SCHEMA_VERSION)?;
+    set_version(&txn)?;
     txn.commit()?;
+    Ok(())
+}
+
+/// Records that the store has this program's schema version.
+pub(crate) fn set_version(txn: &WriteTransaction) -> Result<(), StoreError> {
+    txn.open_table(SCHEMA)?.insert(VERSION, SCHEMA_VERSION)?;
     Ok(())
 }
 
@@ -225,8 +228,8 @@ fn create<K: Key + 'static>(txn: &WriteTransaction, table: Table<K>) -> Result<(
     Ok(())
 }
 
-/// Checks that `db`, the file at `path`, has a schema this program knows.
-pub(crate) fn check_schema(db: &Database, path: &Path) -> Result<(), StoreError> {
+/// Checks that `db`, the file at `path`, has a schema this program knows, and returns its version.
+pub(crate) fn check_schema(db: &Database, path: &Path) -> Result<u64, StoreError> {
     let damaged = |reason: String| StoreError::Damaged {
         path: path.to_owned(),
         reason,
@@ -238,7 +241,7 @@ pub(crate) fn check_schema(db: &Database, path: &Path) -> Result<(), StoreError>
         Err(other) => return Err(damaged(other.to_string())),
     };
     match version {
-        Some(SCHEMA_VERSION) => Ok(()),
+        Some(found @ 1..=SCHEMA_VERSION) => Ok(found),
         Some(found) if found > SCHEMA_VERSION => Err(StoreError::SchemaTooNew {
             path: path.to_owned(),
             found,

@@ -41,6 +41,15 @@ pub struct Login {
     pub url: String,
 }
 
+/// `POST /snapshots`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct TakenSnapshot {
+    /// The name of its file in the folder `snapshots` of the data directory.
+    pub name: String,
+    /// It holds every write that was acknowledged before this time (RFC 3339).
+    pub taken_at: String,
+}
+
 /// That part of a [`Node`](crate::Node).
 #[dyn_async]
 pub trait Daily: Send + Sync {
@@ -58,6 +67,8 @@ pub trait Daily: Send + Sync {
     async fn remove_twin(&self, twin_id: &str) -> Result<Twin, ApiError>;
     /// The settings as they are on disk.
     async fn settings(&self) -> Result<Settings, ApiError>;
+    /// Writes a consistent copy of the store into the data directory.
+    async fn take_snapshot(&self) -> Result<TakenSnapshot, ApiError>;
     /// What models were asked, the oldest day first.
     async fn usage(&self) -> Result<Vec<Usage>, ApiError>;
 }

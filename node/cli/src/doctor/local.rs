@@ -118,7 +118,7 @@ pub(super) fn twin_keys(dir: &Path, twins: &[Twin]) -> Check {
         Some(lost) => Check::fail(
             NAME,
             format!("the key {} is missing", lost.display()),
-            "restore the file from a backup; `pagi key import BACKUP` does",
+            crate::lost_keys::RESTORE_KEY,
         ),
     }
 }

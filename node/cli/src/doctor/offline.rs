@@ -4,8 +4,9 @@ use std::path::Path;
 
 use pagi_store::{Store, StoreError};
 
-use super::Check;
+use super::{Check, recovery};
 use crate::{
+    check_restore_finished,
     config::{Config, FILE},
     lost_keys, render, store_advice,
 };
@@ -16,8 +17,12 @@ pub(super) fn checks(dir: &Path) -> Vec<Check> {
     if dir.join(FILE).is_file() {
         checks.extend(configuration(dir));
     }
-    if Store::exists(dir) {
+    if let Err(error) = check_restore_finished(dir) {
+        checks.push(Check::fail("restore", error.cause, error.next));
+    } else if Store::exists(dir) {
         checks.extend(store(dir));
+    } else {
+        checks.extend(recovery::missing_twin(dir, &[]));
     }
     checks
 }
@@ -66,14 +71,16 @@ fn store(dir: &Path) -> Vec<Check> {
     };
     let mut checks = Vec::new();
     match store.list_twins() {
-        Ok(twins) => checks.push(Check::ok(
-            NAME,
-            format!("opens, with {}", render::count(twins.len(), "twin")),
-        )),
+        Ok(twins) => {
+            let detail = format!("opens, with {}", render::count(twins.len(), "twin"));
+            checks.push(Check::ok(NAME, detail));
+            let ids: Vec<_> = twins.into_iter().map(|twin| twin.twin_id).collect();
+            checks.extend(recovery::missing_twin(dir, &ids));
+        }
         Err(error) => checks.push(Check::fail(
             NAME,
             error.to_string(),
-            "restore the data directory from a backup",
+            store_advice::offer_backup(dir),
         )),
     }
     checks.push(match lost_keys::missing(dir, &store) {

@@ -6,7 +6,7 @@
 mod credential_store;
 mod credentials;
 mod foreign;
-pub mod revocations;
+mod revocations;
 
 pub use credential_store::Reputations;
 pub use credentials::{Credentials, Doubt, Heard, Keys};

@@ -2,13 +2,12 @@
 //! record belongs to the issuer's key and is backed up with it. Without it, the key would assign an index twice
 //! and publish a list that omits earlier revocations.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use pagi_credentials::{StatusList, status::PLACES};
 use pagi_messages::Did;
-use pagi_store::{Batch, Store, StoreError};
+use pagi_store::{Store, StoreError};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 /// Where accounts are kept, each under its issuer's DID.
 const PREFIX: &str = "statuslist/";
@@ -71,43 +70,12 @@ impl Account {
         }
         list
     }
-
-    /// Merges in another account of the same issuer, as a union.
-    fn join(&mut self, other: Self) {
-        self.next = self.next.max(other.next);
-        self.given.extend(other.given);
-        self.revoked.extend(other.revoked);
-    }
-}
-
-/// Every account, by name, for a backup.
-///
-/// # Errors
-/// Any read error.
-pub fn all(store: &Store) -> Result<BTreeMap<String, Value>, StoreError> {
-    Ok(store.documents(PREFIX)?.into_iter().collect())
-}
-
-/// Merges the accounts of a backup into the stored ones.
-///
-/// # Errors
-/// Any read or write error.
-pub async fn restore(store: &Store, accounts: BTreeMap<String, Value>) -> Result<(), StoreError> {
-    let mut batch = Batch::new();
-    for (name, value) in accounts {
-        let issuer = name.strip_prefix(PREFIX).map(str::parse::<Did>);
-        let (Some(Ok(issuer)), Ok(restored)) = (issuer, serde_json::from_value(value)) else {
-            continue;
-        };
-        let mut account = Account::of(store, &issuer)?.unwrap_or_default();
-        account.join(restored);
-        batch = batch.document(name, json!(account));
-    }
-    store.write(batch).await.map(drop)
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -124,22 +92,5 @@ mod tests {
             ..Account::default()
         };
         assert_eq!(full.give(7), None);
-    }
-
-    #[tokio::test]
-    async fn a_restored_account_takes_nothing_back_that_is_known_here() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(dir.path()).unwrap();
-        let issuer = pagi_messages::SigningIdentity::from_seed(&[1; 32]);
-        let name = Account::name(issuer.did());
-        for (given, revoked) in [(4, 4), (9, 9)] {
-            let backup = json!({"given": [given], "revoked": [revoked]});
-            let backup = BTreeMap::from([(name.clone(), backup), ("else".into(), json!(1))]);
-            restore(&store, backup).await.unwrap();
-        }
-        let account = Account::of(&store, issuer.did()).unwrap().unwrap();
-        let list = account.list(issuer.did());
-        assert_eq!(list.revoked().collect::<Vec<_>>(), [4, 9]);
-        assert_eq!(all(&store).unwrap().len(), 1);
     }
 }

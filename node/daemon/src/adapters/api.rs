@@ -60,6 +60,7 @@ pub struct PagiNode {
     pub(super) scheduler: Arc<pagi_schedule::Scheduler>,
     pub(super) pinning: Arc<pagi_pinning::Pinning>,
     pub(super) activity: Arc<super::activity::Activity>,
+    pub(super) snapshotter: super::snapshots::Snapshotter,
     pub(super) config_file: std::path::PathBuf,
     pub(super) market: Market,
     pub(super) gate: Gate,

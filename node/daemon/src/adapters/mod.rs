@@ -29,6 +29,7 @@ mod place;
 mod reach;
 mod reputation;
 mod schedules;
+mod snapshots;
 mod start;
 mod swarm_tools;
 mod trust;
@@ -96,17 +97,16 @@ impl Running {
         for pump in self.pumps {
             pump.abort();
         }
+        self.node.snapshotter.take_last().await;
         self.node.store.close().await;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::{fs, io, sync::Arc};
+    use std::{io, sync::Arc};
 
-    use pagi_cli::{lost_keys, passphrase, store_advice};
-    use pagi_messages::SigningIdentity;
-    use pagi_store::Store;
+    use pagi_cli::store_advice;
 
     use super::*;
 
@@ -132,29 +132,5 @@ mod tests {
             let advice = store_advice(&error);
             assert!(advice.contains(word), "{error}: {advice}");
         }
-    }
-
-    #[tokio::test]
-    async fn a_damaged_store_that_is_moved_away_leaves_the_node_its_identity() {
-        let dir = tempfile::tempdir().unwrap();
-        let identity = async || {
-            let store = Store::open(dir.path()).unwrap();
-            lost_keys::missing(dir.path(), &store).unwrap();
-            let kept = passphrase::open_keys(dir.path(), &passphrase::Source::default()).unwrap();
-            let seed = kept.node_seed().unwrap();
-            let did = SigningIdentity::from_seed(&seed).did().clone();
-            lost_keys::remember(&store, &did).await.unwrap();
-            store.close().await;
-            did
-        };
-        let did = identity().await;
-        let file = dir.path().join("pagi.redb");
-        fs::write(&file, "no database").unwrap();
-        let advice = store_advice(&Store::open(dir.path()).unwrap_err());
-        for word in [file.to_str().unwrap(), "`keys`", "same identity"] {
-            assert!(advice.contains(word), "{advice}");
-        }
-        fs::rename(&file, dir.path().join("damaged")).unwrap();
-        assert_eq!(identity().await, did);
     }
 }

@@ -17,13 +17,14 @@ use tokio_util::sync::CancellationToken;
 use self::rooms::{Base, warn_of_settings};
 use super::{
     PagiNode, Running, cannot, content, evaluate, gateway::ForServers, inbound, models::ModelRoom,
-    network, node_tools, peer_exchange, reach, schedules, upkeep::Upkeep, work,
+    network, node_tools, peer_exchange, reach, schedules, snapshots::Snapshotter, upkeep::Upkeep,
+    work,
 };
 
 /// Advice for the user if part of the data directory cannot be read.
-const RESTORE: &str = "restore the data directory from a backup";
+const RESTORE: &str = "restore a backup with `pagi restore --replace FILE`";
 /// Advice for the user if the store cannot be read.
-const RESTORE_STORE: &str = "restore it from a backup";
+const RESTORE_STORE: &str = "go back to a snapshot with `pagi restore --snapshot`, or restore a backup with `pagi restore --replace FILE`";
 
 /// The parts that start running once all components are open.
 struct Waiting {
@@ -76,6 +77,7 @@ impl Running {
             came,
         ));
         pumps.extend(node.mail_tasks()?);
+        pumps.push(pagi_api::spawn(node.snapshotter.clone().run()));
         if config.mailbox.collect {
             pumps.push(pagi_api::spawn(waiting.collector.run()));
         }
@@ -181,6 +183,7 @@ async fn open(data_dir: &Path, config: &Config) -> Result<(Arc<PagiNode>, Waitin
         swarm_name: base.place.name,
         bootstrap: base.place.bootstrap,
         genesis,
+        snapshotter: Snapshotter::new(data_dir, store.clone()),
         store,
         swarm,
         log,

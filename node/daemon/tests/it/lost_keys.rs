@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::{node::Home, program};
+use crate::node::Home;
 
 #[tokio::test]
 async fn a_node_does_not_become_another_one() {
@@ -41,35 +41,6 @@ async fn a_node_does_not_become_another_one() {
 
     std::fs::write(&key, seed).unwrap();
     assert_eq!(home.start().await.ready.did, did);
-}
-
-#[tokio::test]
-async fn a_backup_of_another_node_replaces_no_key_not_even_by_force() {
-    let (home, other) = (Home::new(), Home::new());
-    let mut dids = Vec::new();
-    for home in [&home, &other] {
-        let node = home.start().await;
-        dids.push(node.ready.did.clone());
-        assert!(node.terminate().await.success());
-    }
-    let run = async |home: &Home, args: &[&str]| {
-        let mut command = program::command(home.root());
-        command.args(args).arg("--data-dir").arg(home.data());
-        program::run(command.env("PAGI_PASSPHRASE", "correct horse")).await
-    };
-    let backup = home.root().join("backup.json");
-    let backup = backup.to_str().unwrap();
-    let done = run(&home, &["key", "export", backup]).await;
-    assert_eq!(done.code, Some(0), "{done:?}");
-    let import = ["key", "import", backup, "--force"];
-    for args in [&import[..3], &import] {
-        let said = run(&other, args).await.complaint(1);
-        assert!(
-            dids.iter().all(|did| said.contains(did)) && said.contains("--data-dir"),
-            "{said}"
-        );
-    }
-    assert_eq!(other.start().await.ready.did, dids[1]);
 }
 
 #[tokio::test]

@@ -27,6 +27,7 @@ mod wait;
 mod access;
 mod agents;
 mod approvals;
+mod backups;
 mod budgets;
 mod bystander;
 mod catchup;

@@ -301,11 +301,11 @@ async fn earlier_keys_take_back_what_they_issued_and_read_their_mail_from_a_back
     revoke(&home, &issued[0]).await;
     assert!(node.terminate().await.success());
 
-    let backup = home.root().join("backup.json");
+    let backup = home.root().join("node.backup");
     let backup = backup.to_str().unwrap();
-    for (home, verb) in [(&home, "export"), (&other, "import")] {
+    for (home, verb) in [(&home, "backup"), (&other, "restore")] {
         let mut command = program::command(home.root());
-        command.args(["key", verb, backup, "--data-dir"]);
+        command.args([verb, backup, "--data-dir"]);
         command.arg(home.data());
         let done = program::run(command.env("PAGI_PASSPHRASE", "correct horse")).await;
         assert_eq!(done.code, Some(0), "{done:?}");

@@ -7,7 +7,15 @@ use tokio::{process::Command, time::timeout};
 
 const SELF_TEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// Folders left out of the copy: they are large, and the self-test does not read them.
-const NOT_COPIED: [&str; 5] = ["updates", "models", "compiled", "twins", "plugins"];
+const NOT_COPIED: [&str; 7] = [
+    "updates",
+    "models",
+    "compiled",
+    "twins",
+    "plugins",
+    "snapshots",
+    "replaced",
+];
 
 /// Where an update failed, and why.
 pub(crate) struct Failure(pub(crate) UpdateStage, pub(crate) String);

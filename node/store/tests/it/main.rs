@@ -7,10 +7,12 @@
 )]
 
 mod atomicity;
+mod copies;
 mod crash;
 mod event_log;
 mod maintenance;
 mod messages;
+mod migrations;
 mod model;
 mod opening;
 mod records;

@@ -11,7 +11,7 @@ use crate::samples::{TS, goal, twin};
 
 const SCHEMA: TableDefinition<'_, &str, u64> = TableDefinition::new("schema");
 
-fn edit(dir: &Path, change: impl FnOnce(&redb::WriteTransaction)) {
+pub fn edit(dir: &Path, change: impl FnOnce(&redb::WriteTransaction)) {
     let db = Database::create(dir.join("pagi.redb")).unwrap();
     let txn = db.begin_write().unwrap();
     change(&txn);
@@ -19,7 +19,7 @@ fn edit(dir: &Path, change: impl FnOnce(&redb::WriteTransaction)) {
 }
 
 /// A store with some of everything in it, closed.
-async fn filled(dir: &Path) {
+pub async fn filled(dir: &Path) {
     let store = Store::open(dir).unwrap();
     store.put_twin(twin("t", TS, "x")).await.unwrap();
     store

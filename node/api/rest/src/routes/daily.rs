@@ -1,11 +1,11 @@
-//! Stopping goals, forgetting, settings, usage, and logins to the web interface.
+//! Stopping goals, forgetting, settings, snapshots, usage, and logins to the web interface.
 
 use std::time::Instant;
 
 use axum::{Extension, Json, extract::State};
 use pagi_api::{
     ApiError,
-    daily::{Forget, Login, Settings, Usage},
+    daily::{Forget, Login, Settings, TakenSnapshot, Usage},
 };
 use serde_json::{Value, json};
 
@@ -32,6 +32,9 @@ pub(super) fn routes() -> Vec<Route> {
         Route::get("/settings", settings)
             .about("node", "The text of config.toml")
             .gives::<Settings>(),
+        Route::post("/snapshots", take_snapshot)
+            .about("node", "Write a consistent copy of the store into the data directory")
+            .gives::<TakenSnapshot>(),
         Route::get("/usage", usage)
             .needs(READ)
             .about("node", "Requests and tokens by day and model")
@@ -61,6 +64,10 @@ async fn forget(
 
 async fn settings(State(api): State<Api>) -> Result<Json<Settings>, Failure> {
     Ok(Json(api.node.settings().await?))
+}
+
+async fn take_snapshot(State(api): State<Api>) -> Result<Json<TakenSnapshot>, Failure> {
+    Ok(Json(api.node.take_snapshot().await?))
 }
 
 async fn usage(State(api): State<Api>) -> Result<Json<Vec<Usage>>, Failure> {

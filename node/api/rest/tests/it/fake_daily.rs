@@ -28,6 +28,9 @@ impl Daily for FakeNode {
     async fn settings(&self) -> Result<Settings, ApiError> {
         Ok(Default::default())
     }
+    async fn take_snapshot(&self) -> Result<TakenSnapshot, ApiError> {
+        Ok(Default::default())
+    }
     async fn usage(&self) -> Result<Vec<Usage>, ApiError> {
         Ok(Default::default())
     }

@@ -43,6 +43,10 @@ impl Daily for PagiNode {
         })
     }
 
+    async fn take_snapshot(&self) -> Result<TakenSnapshot, ApiError> {
+        self.snapshotter.take_requested().await
+    }
+
     async fn usage(&self) -> Result<Vec<Usage>, ApiError> {
         Ok(self.mind.usage().by_day()?)
     }

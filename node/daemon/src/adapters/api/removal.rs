@@ -29,6 +29,7 @@ impl PagiNode {
         let batch = self.mail.removal_of(twin_id, &twin.did)?;
         self.mind.finish_removal(twin_id, batch).await?;
         self.announce_twins().await?;
+        self.snapshotter.replace_all().await?;
         Ok(twin)
     }
 

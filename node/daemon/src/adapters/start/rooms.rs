@@ -54,9 +54,17 @@ impl<'a> Base<'a> {
         let keys = passphrase::open_keys(data_dir, &config.passphrase)?;
         let seed = keys
             .node_seed()
-            .map_err(|error| cannot("the node's key", &error, RESTORE_STORE))?;
+            .map_err(|error| cannot("the node's key", &error, lost_keys::RESTORE_KEY))?;
         let identity = SigningIdentity::from_seed(&seed);
         lost_keys::remember(&store, identity.did()).await?;
+        let recovered = keys.recover_twins(&store, pagi_api::now_ms()).await;
+        for twin_id in recovered.map_err(|error| cannot("the twins", &error, RESTORE_STORE))? {
+            tracing::warn!(
+                twin_id,
+                "the store lacked a twin, which was taken up from its key; `pagi doctor` says how to get \
+                 its notes back"
+            );
+        }
         let place = Place::of(data_dir, config, &identity)?;
         store
             .enter_swarm(config.node.swarm.clone(), place.network.clone())
@@ -80,7 +88,7 @@ impl<'a> Base<'a> {
     pub(super) async fn swarm(&self, keys: &KeyStore) -> Result<(Swarm, Inbound), CliError> {
         let seed = keys
             .node_seed()
-            .map_err(|error| cannot("the node's key", &error, RESTORE_STORE))?;
+            .map_err(|error| cannot("the node's key", &error, lost_keys::RESTORE_KEY))?;
         let (config, place) = (self.config, &self.place);
         let started = pagi_swarm::start_with(
             SwarmConfig {

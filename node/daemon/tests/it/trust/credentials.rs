@@ -80,7 +80,7 @@ async fn a_key_that_comes_back_from_a_backup_takes_no_revocation_back() {
     let node = home.start().await;
     node.twin().await;
     let subject = node.ready.did.clone();
-    let backup = home.root().join("backup.json");
+    let backup = home.root().join("node.backup");
     let backup = backup.to_str().unwrap();
     let issue_and_revoke = async |home: &Home| {
         let issued = home.json(&["cred", "issue", &subject, "1"]).await;
@@ -92,7 +92,7 @@ async fn a_key_that_comes_back_from_a_backup_takes_no_revocation_back() {
     };
     let first = issue_and_revoke(&home).await;
     assert!(node.terminate().await.success());
-    run(&home, &["key", "export", backup]).await;
+    run(&home, &["backup", backup]).await;
     // One more after the backup: only the swarm remembers it.
     let node = home.start().await;
     let witness = away.launch().bootstrap(&node).start().await;
@@ -110,7 +110,7 @@ async fn a_key_that_comes_back_from_a_backup_takes_no_revocation_back() {
     is_revoked(&away, &second).await;
     node.kill().await;
 
-    run(&other, &["key", "import", backup]).await;
+    run(&other, &["restore", backup]).await;
     let restored = other.launch().bootstrap(&witness).start().await;
     let third = issue_and_revoke(&other).await;
     let place = |credential: &Value| credential["credentialStatus"]["statusListIndex"].clone();

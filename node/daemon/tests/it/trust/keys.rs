@@ -139,9 +139,9 @@ async fn keys_under_a_passphrase_open_with_it_alone_and_a_backup_restores_them()
         assert!(bytes.starts_with(b"{"), "a key is not sealed");
     }
 
-    let backup = home.root().join("backup.json");
+    let backup = home.root().join("node.backup");
     let backup = backup.to_str().unwrap();
-    let done = run(&home, &["key", "export", backup], "correct horse").await;
+    let done = run(&home, &["backup", backup], "correct horse").await;
     assert_eq!(done.code, Some(0), "{done:?}");
     // From here on no key is to be read without the passphrase: in no file of the node, nor in the
     // backup, nor in what is said of a wrong passphrase.
@@ -150,17 +150,18 @@ async fn keys_under_a_passphrase_open_with_it_alone_and_a_backup_restores_them()
         secrets::not_in(&seeds, &file.display().to_string(), &bytes);
     }
     assert!(seeds.len() == 2 && std::fs::metadata(backup).unwrap().len() > 100);
-    let wrong = run(&other, &["key", "import", backup], "wrong horse").await;
+    let wrong = run(&other, &["restore", "-q", backup], "wrong horse").await;
     let said = format!("{}{}", wrong.stdout, wrong.stderr);
     secrets::not_in(&seeds, "an error", said.as_bytes());
     wrong.complaint(1);
-    let done = run(&other, &["key", "import", backup], "correct horse").await;
+    let done = run(&other, &["restore", backup], "correct horse").await;
     assert_eq!(done.code, Some(0), "{done:?}");
-    let restored = other.start().await;
+    let unlocked = other.launch().env("PAGI_PASSPHRASE", "correct horse");
+    let restored = unlocked.start().await;
     assert_eq!(restored.ready.did, node_did);
     assert_eq!(did(&restored, &twin).await, twin_did);
     assert!(!did(&restored, &second).await.is_empty());
-    assert_eq!(restored.get("/status").await["keys"], "plain files");
+    assert_eq!(restored.get("/status").await["keys"], "encrypted");
 
     // A command may give the passphrase, as a keyring's does.
     let bad = home
