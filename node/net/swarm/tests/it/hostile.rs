@@ -367,3 +367,13 @@ async fn long_requests_that_do_not_end_leave_room_for_those_of_others() {
     assert_eq!(answer.await.unwrap().unwrap(), b"all of it");
     drop(open);
 }
+
+/// A mesh alone does not ensure this: `identify` may answer later on a busy machine.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pair_can_use_the_dht_at_once() {
+    let identity = pagi_messages::SigningIdentity::from_seed(&[174; 32]);
+    for _ in 0..40 {
+        let (_victim, honest) = pair(173, |_| ()).await;
+        honest.swarm.announce(&identity).await.unwrap();
+    }
+}
