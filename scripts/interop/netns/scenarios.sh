@@ -310,6 +310,7 @@ scenario_agents() {
   token=$(pagi home token create agent --rights ask | jq -r .token)
   knows_far() { pagi home status | jq -e 'any(.swarm.twins[]; .name == "of-far")'; }
   until_ok 90 "the far twin is known" knows_far
+  pagi home msg names bind of-far "$(pagi far twin list | jq -r '.[0].did')" >/dev/null
   agent() { ip netns exec home "$A2A_PYTHON" "$here/../a2a/behind_router.py" http://127.0.0.1:8006/a2a/of-far "$token" "$1" >"$work/$2.out"; }
   agent "What is 12 * (3 + 4)?" awake &
   until_ok 90 "the twin has answered" grep -q '^answer: .*84' "$work/awake.out"
