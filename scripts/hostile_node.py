@@ -26,13 +26,15 @@ import time
 from swarm_nodes import Node, Unreachable, program
 
 MAX_GROWTH_MB = 20
+# The pause between two requests of the member, by attack.
+PAUSE_S = {"names": 1, "lessons": 1, "mail": 1, "bytes": 0.1}
 SECRET = "the parcel is behind the shed"
 
 
-def disk_mb(node):
-    """What the data directory takes on the disk, with the node's log."""
+def disk_mb(node, pattern="**/*"):
+    """What the files of the data directory take on the disk; the node's log is among them."""
     total = 0
-    for path in node.folder.rglob("*"):
+    for path in node.folder.glob(pattern):
         with contextlib.suppress(FileNotFoundError):
             total += path.lstat().st_blocks * 512
     return total / 1e6
@@ -71,38 +73,34 @@ def case(terms, tool, name, value):
     return {"id": content_id("case", *parts), "terms": terms, "steps": [step]}
 
 
-def member_requests(member, victim_did, attacks, n):
-    """One round of the member's attacks, as requests to its own API."""
-    if "names" in attacks:
-        yield "PATCH", f"/twins/{member.twin_id}/state", {"name": "Bob", "role": f"friend {n}"}
-    if "lessons" in attacks:
-        text = "Keep it tidy. " * 38
-        bullets = [bullet(f"Shelf {i} of {n}. {text}".strip()) for i in range(16)]
-        delta = [
-            {"cases": [case(["bob", "messag", "send"], "didcomm_send_message", "to_did", twin_did(member))]},
-            {"cases": [case(["time"], "clock", "place", "Tokyo")]},
-            {"bullets": bullets},
-        ][min(n, 2)]
-        yield "POST", "/execute/hive_push", {"parameters": {"critique": "It went well.", "delta": delta}}
-    if "bytes" in attacks:
-        task = {"id": str(n), "goal": "x" * 60_000}
-        yield "POST", "/publish", {"event_type": "task_broadcast", "payload": {"task": task}}
-        yield "POST", "/publish", {"event_type": "noise", "shared": True, "payload": "x" * 33_000}
-        yield "POST", f"/messages/{member.twin_id}", {"to_did": victim_did, "body": "x" * 60_000}
+def member_request(member, victim_did, attack, n):
+    """The member's `n`th request of an attack, to its own API: method, path and body."""
+    if attack == "names":
+        return "PATCH", f"/twins/{member.twin_id}/state", {"name": "Bob", "role": f"friend {n}"}
+    if attack == "mail":
+        return "POST", f"/messages/{member.twin_id}", {"to_did": victim_did, "body": "x" * 60_000}
+    if attack == "bytes":
+        task = {"event_type": "task_broadcast", "payload": {"task": {"id": str(n), "goal": "x" * 60_000}}}
+        return "POST", "/publish", {"event_type": "noise", "shared": True, "payload": "x" * 33_000} if n % 2 else task
+    text = " ".join(["Keep it tidy."] * 38)
+    delta = [
+        {"cases": [case(["bob", "messag", "send"], "didcomm_send_message", "to_did", twin_did(member))]},
+        {"cases": [case(["time"], "clock", "place", "Tokyo")]},
+        {"bullets": [bullet(f"Shelf {i} of {n}. {text}") for i in range(16)]},
+    ][min(n, 2)]
+    return "POST", "/execute/hive_push", {"parameters": {"critique": "It went well.", "delta": delta}}
 
 
-def member_attack(member, victim_did, attacks, end):
-    """Attacks until `end`; returns how many requests of each kind the member's own node took."""
-    taken = {}
+def member_attack(member, victim_did, attack, end):
+    """Attacks until `end`; returns how many requests the member's own node took."""
+    taken = 0
     for n in itertools.count():
         if time.monotonic() > end:
             return taken
-        for method, path, body in member_requests(member, victim_did, attacks, n):
-            with contextlib.suppress(Unreachable):
-                member.call(method, path, body, timeout=5)
-                kind = path.split("/")[1]
-                taken[kind] = taken.get(kind, 0) + 1
-        time.sleep(0.1)
+        with contextlib.suppress(Unreachable):
+            member.call(*member_request(member, victim_did, attack, n), timeout=5)
+            taken += 1
+        time.sleep(PAUSE_S[attack])
 
 
 def set_up(stack, options, swarm):
@@ -131,7 +129,7 @@ def set_up(stack, options, swarm):
 
 def run(options, swarm):
     """Attacks one honest node; returns its report."""
-    with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor() as pool:
+    with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(8) as pool:
         honest, member = set_up(stack, options, swarm)
         before, victim_did = disk_mb(honest), twin_did(honest)
         end = time.monotonic() + options.seconds
@@ -139,7 +137,8 @@ def run(options, swarm):
         stranger = pool.submit(subprocess.check_output, [
             options.hostile, "--victim", honest.address, "--network", network, "--twin", victim_did,
             "--seconds", str(options.seconds), "--attacks", options.attacks])
-        inside = pool.submit(member_attack, member, victim_did, options.attacks.split(","), end)
+        attacks = options.attacks.replace("bytes", "bytes,mail").split(",")
+        inside = {attack: pool.submit(member_attack, member, victim_did, attack, end) for attack in attacks}
         goals, failed, most = 0, [], before
         while time.monotonic() < end:
             goals += 1
@@ -155,7 +154,8 @@ def run(options, swarm):
                 failed.append(str(error))
             most = max(most, disk_mb(honest))
             time.sleep(3)
-        report = {"swarm": swarm, "seconds": options.seconds, "member": inside.result()}
+        report = {"swarm": swarm, "seconds": options.seconds}
+        report["member"] = {attack: taken.result() for attack, taken in inside.items()}
         report["stranger"] = json.loads(stranger.result())
         grown = max(most, disk_mb(honest)) - before
         doctor = [options.pagi, "doctor", "--json", "--data-dir", honest.folder]
@@ -170,6 +170,8 @@ def run(options, swarm):
             "doctor does not name the member": "bytes" in options.attacks and member.did not in str(named),
         }
         report |= {"grown_mb": round(grown, 1), "goals": goals, "doctor": named}
+        parts = {"store": "pagi.redb", "blocks": "ipfs/**/*", "log": "log.txt"}
+        report["mb"] = {name: round(disk_mb(honest, pattern), 1) for name, pattern in parts.items()}
         report["revisions"] = honest.get("/playbook/verify")["revisions"]
         return report | {"faults": [fault for fault, is_so in faults.items() if is_so]}
 

@@ -19,7 +19,14 @@ pub(super) fn checks(disk: &DiskView) -> Vec<Check> {
     }
     for kind in [Kind::Peer, Kind::Contact, Kind::Lessons, Kind::Token] {
         let of_kind = disk.over_budget.iter().filter(|it| it.party.kind == kind);
-        checks.extend(of_kind.take(NAMED).map(overrun));
+        checks.extend(of_kind.clone().take(NAMED).map(overrun));
+        if let count @ 2.. = of_kind.count() {
+            checks.push(Check::warn(
+                NAME,
+                format!("{count} were refused, and they share twice one budget: those that sent little may be blameless"),
+                "begin with the one that was refused most; `pagi status --json` lists all",
+            ));
+        }
     }
     checks
 }

@@ -28,6 +28,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 struct Life<'a> {
     swarm: Swarm,
     key: SigningIdentity,
+    began: Instant,
     topic: String,
     victim: &'a str,
     twin: &'a Did,
@@ -54,6 +55,7 @@ pub async fn all(options: &Options, twin: &Did) -> Value {
         let life = Life {
             swarm,
             key: SigningIdentity::from_seed(&seed),
+            began: Instant::now(),
             topic: wire::coordination_topic(&options.network),
             victim: address.rsplit('/').next().unwrap(),
             twin,
@@ -84,7 +86,7 @@ impl Life<'_> {
     async fn attack(&self, attack: &str, round: u32) -> usize {
         match attack {
             "names" => self.names(round).await,
-            "lessons" => self.lesson(round).await + self.junk_block(round).await,
+            "lessons" => self.lesson(round).await + self.junk_block().await,
             "bytes" => self.events(round).await + self.mail(round).await,
             other => panic!("{other} is no attack on a node"),
         }
@@ -166,8 +168,8 @@ impl Life<'_> {
 
     /// Offers a large block that is neither, as a lesson and as a revision. A few of these get a key banned, so
     /// they come late in its life.
-    async fn junk_block(&self, round: u32) -> usize {
-        if round < 12 {
+    async fn junk_block(&self) -> usize {
+        if self.began.elapsed() < LIFE / 2 {
             return 0;
         }
         let mut junk = vec![7; 900_000];
