@@ -63,6 +63,7 @@ pub use model::{
     ArtifactRecord, AuditRecord, EmotionRecord, EventFilter, LoggedEvent, MemoryEntry, MemoryKind,
     Role, StoreLimits, ToolRecord, TwinRecord,
 };
+pub use paid::file_bytes;
 pub use record::MAX_RECORD_BYTES;
 pub use store::Store;
 pub use synced::LogKey;

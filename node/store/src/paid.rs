@@ -12,6 +12,8 @@ use crate::{
 
 /// Bytes counted for the key and the index entries of each record.
 const RECORD_OVERHEAD: usize = 64;
+/// Bytes of the largest record that shares its page with another of its size.
+const MAX_SHARING_A_PAGE: u64 = 2048;
 
 /// Counts the bytes that are written, and who pays for them.
 #[derive(Debug, Default)]
@@ -20,8 +22,17 @@ pub(crate) struct Meter {
     written: AtomicU64,
 }
 
+/// The bytes that a record of this size takes in the file: a large one gets a power of two of pages.
+#[must_use]
+pub const fn file_bytes(record_bytes: u64) -> u64 {
+    match record_bytes > MAX_SHARING_A_PAGE {
+        true => record_bytes.next_power_of_two(),
+        false => record_bytes,
+    }
+}
+
 fn cost(batch: &Prepared) -> u64 {
-    (batch.bytes + RECORD_OVERHEAD * batch.ops.len()) as u64
+    file_bytes((batch.bytes + RECORD_OVERHEAD * batch.ops.len()) as u64)
 }
 
 impl Meter {

@@ -27,7 +27,7 @@ const REFUSAL_BYTES: u64 = 1024;
 
 /// Bytes that accepting a message stores, apart from its event.
 fn logged_bytes(message: &Coordination, data: &[u8]) -> u64 {
-    let entry = data.len() as u64 + LOG_KEY_BYTES;
+    let entry = pagi_store::file_bytes(data.len() as u64 + LOG_KEY_BYTES);
     match message {
         Coordination::ArtifactPublished { .. } => entry + REFUSAL_BYTES,
         message if catchup::is_kept(message) => entry,
