@@ -184,6 +184,29 @@ async fn an_alert_needs_a_true_condition_and_a_yes_with_the_planner_and_with_a_m
 }
 
 #[tokio::test]
+async fn a_model_that_takes_a_condition_for_the_text_has_to_ask() {
+    const TEXT: &str = "the boiler leaks tomorrow at 9";
+    let model = ModelServer::start(|request| {
+        Reply::Stream(match tool_result(request) {
+            None => call("a", "send_alert", &json!({"message": TEXT}).to_string()),
+            Some(_) => text("Well."),
+        })
+    })
+    .await;
+    let (home, alerts) = (Home::new(), ToolServer::start().await);
+    let node = node(&home, &model).await;
+    let tool = json!({"name": "send_alert", "description": "Send an alert", "plugin_url": alerts.url,
+        "endpoint": "/greenhouse",
+        "parameters": {"type": "object", "required": ["message"], "properties": {"message": {"type": "string"}}}});
+    node.post("/register_tool", json!({"tool": tool})).await;
+    let twin = node.twin().await;
+    for (order, calls) in [("Send an alert", 0), ("Send an alert:", 1)] {
+        let asked = node.ask(&twin, &format!("{order} {TEXT}")).await;
+        assert_eq!(alerts.called.len(), calls, "{asked}");
+    }
+}
+
+#[tokio::test]
 async fn an_attended_goal_goes_on_with_the_result_of_the_approved_call() {
     let (home, model, garden) = (
         Home::new(),

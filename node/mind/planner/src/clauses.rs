@@ -9,6 +9,7 @@ use pagi_readers::Language;
 use serde_json::{Map, Value, json};
 
 use crate::{
+    arguments::runs,
     plan::{Call, Plan, Step, Understanding},
     planner::{Context, Planner, Reading},
     request::Request,
@@ -110,20 +111,27 @@ impl Planner {
 
     /// Whether `text` orders this very call, which a language model wants to make. Every word of one clause has to be
     /// in its `parameters` or to ask for the tool, and every other clause has to be understood, since it might hold
-    /// a condition.
+    /// a condition. So might a text that no colon or quotation marks set off.
     #[must_use]
     pub fn orders(&self, text: &str, tool: &str, parameters: &Value, now: &ZonedDateTime) -> bool {
         let Some(profile) = self.profile(tool) else {
             return false;
         };
-        let values = parameters.as_object().into_iter().flat_map(Map::values);
-        let values: Vec<String> = values
-            .map(|value| {
+        let given = || parameters.as_object().into_iter().flatten();
+        let values: Vec<String> = given()
+            .map(|(_, value)| {
                 value
                     .as_str()
                     .map_or_else(|| value.to_string(), str::to_owned)
             })
             .collect();
+        let is_typed = |name: &str| {
+            let mut all = profile.parameters.iter();
+            all.any(|one| {
+                one.name == name && matches!(one.kind, Kind::Time(_) | Kind::Number { .. })
+            })
+        };
+        let is_text: Vec<bool> = given().map(|(name, _)| !is_typed(name)).collect();
         // A name stands for a DID that the text does not have.
         let names = values
             .iter()
@@ -133,8 +141,16 @@ impl Planner {
             let request = Request::read(clause, Language::English, now);
             let all = &request.tokens;
             let mut slots = vec![None; all.len()];
-            for value in &values {
-                locate(value, all, &mut slots, 0);
+            for (slot, value) in values.iter().enumerate() {
+                locate(value, all, &mut slots, slot);
+            }
+            let texts = (0..values.len()).filter(|slot| is_text[*slot]);
+            let pieces = |slot| runs((0..all.len()).filter(|at| slots[*at] == Some(slot)));
+            if texts
+                .flat_map(pieces)
+                .any(|piece| self.hides_condition(&request, piece, tool))
+            {
+                return false;
             }
             if (0..all.len()).any(|at| slots[at].is_none() && request.mention_at(at).is_some()) {
                 return false;
@@ -163,6 +179,17 @@ impl Planner {
         };
         is_order(text)
             || !orders.is_empty() && others.len() < MAX_CLAUSES && others.iter().all(is_understood)
+    }
+
+    /// Whether these tokens, which a model takes for a text in a call of `tool`, may be a condition of that call. A
+    /// model can take any words, so the planner must not find them in the way either.
+    fn hides_condition(&self, request: &Request<'_>, tokens: Range<usize>, tool: &str) -> bool {
+        let is_unmarked = tokens.len() > 1 && request.tokens[tokens.start].after != Some(':');
+        let is_doubted = || {
+            matches!(self.read(request.text, &Context::at(request.now)),
+                Reading::Tool(call) if call.tool == tool && !call.is_ordered)
+        };
+        request.may_hold_condition(tokens) || is_unmarked && is_doubted()
     }
 
     /// The call that a clause asks for, if nothing about it is in doubt.

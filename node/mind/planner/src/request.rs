@@ -92,6 +92,13 @@ impl<'a> Request<'a> {
         self.mentions.iter().any(|mention| is_time(&mention.value))
     }
 
+    /// Whether these tokens hold a time or a denial, and no colon marks them as a text.
+    pub(crate) fn may_hold_condition(&self, mut tokens: Range<usize>) -> bool {
+        let names_time = |at: usize| self.mention_at(at).is_some_and(|one| is_time(&one.value));
+        self.tokens[tokens.start].after != Some(':')
+            && tokens.any(|at| names_time(at) || self.tokens[at].is_denial())
+    }
+
     /// The indexes of its literals of this kind.
     pub(crate) fn literals(&self, kind: Literal) -> impl Iterator<Item = usize> {
         (0..self.tokens.len()).filter(move |at| self.tokens[*at].literal == Some(kind))

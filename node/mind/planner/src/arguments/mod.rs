@@ -401,7 +401,7 @@ pub(crate) fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
 }
 
 /// Ascending indexes, grouped into ranges without gaps.
-fn runs(indexes: impl Iterator<Item = usize>) -> Vec<Range<usize>> {
+pub(crate) fn runs(indexes: impl Iterator<Item = usize>) -> Vec<Range<usize>> {
     let mut found: Vec<Range<usize>> = Vec::new();
     for at in indexes {
         match found.last_mut() {

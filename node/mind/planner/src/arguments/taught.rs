@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     classifier::WordIndex,
-    request::{Request, is_time},
+    request::Request,
     schema::{Kind, Parameter},
     tagger::{Labelled, Observation, Tagger, feature},
     text::Literal,
@@ -271,22 +271,11 @@ impl Arguments<'_> {
             for tokens in pieces {
                 self.tagged += tokens.len();
                 self.may_hold_condition |=
-                    parameter.kind == Kind::Text && may_hold_condition(request, tokens.clone());
+                    parameter.kind == Kind::Text && request.may_hold_condition(tokens.clone());
                 self.set(parameter, value.clone(), tokens);
             }
         }
     }
-}
-
-/// Whether these tokens hold a time or a denial, and no colon marks them as a text.
-fn may_hold_condition(request: &Request<'_>, mut tokens: Range<usize>) -> bool {
-    let names_time = |at: usize| {
-        request
-            .mention_at(at)
-            .is_some_and(|one| is_time(&one.value))
-    };
-    request.tokens[tokens.start].after != Some(':')
-        && tokens.any(|at| names_time(at) || request.tokens[at].is_denial())
 }
 
 /// The words of `pieces` as a value of this kind; `None` if they are none.

@@ -106,6 +106,29 @@ fn only_a_plain_order_orders_a_call() {
 }
 
 #[test]
+fn a_model_cannot_hide_a_condition_in_an_unmarked_text() {
+    let orders = |text: &str, message| {
+        PLANNER.orders(text, "send_alert", &json!({"message": message}), &NOW)
+    };
+    for message in [
+        "the boiler leaks tomorrow at 9",
+        "tomorrow",
+        "the boiler leaks unless it stops",
+        "if the boiler leaks",
+        "when I say go",
+    ] {
+        let unmarked = format!("Send an alert {message}");
+        assert!(!orders(&unmarked, message), "{unmarked}");
+        for marked in [
+            format!("Send an alert: {message}"),
+            format!("Send an alert \"{message}\""),
+        ] {
+            assert!(orders(&marked, message), "{marked}");
+        }
+    }
+}
+
+#[test]
 fn no_act_is_ordered_by_words_that_may_be_a_condition() {
     for text in [
         "Send alert in an hour",
