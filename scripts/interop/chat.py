@@ -232,6 +232,7 @@ def installation(scene):
     answer = anna.ask(old, "What is 12 * (3 + 4)?")
     check("a goal is answered, without a model", "84" in answer and scene.goals("12 * (3") == 1, answer)
     check("messages from before the installation are not run", scene.goals("1001 +") == 0)
+    scene.cli("caller", "allow", "chat:@anna:test", "--as-owner")
     answer = anna.ask(old, "Show the status of the Matrix chat bridge")
     check("chat_status works as a goal", BOT in answer, answer)
 

@@ -180,8 +180,17 @@ fn wanted(call: &Approval) -> String {
         };
         text.push_str(&format!("\n     {}: {value}", line(name)));
     }
-    if call.origin == Origin::Visitor {
-        text.push_str("\n     a user who may not approve asks for this");
+    for mark in &call.provenance.marks {
+        text.push_str(&format!(
+            "\n     after text from: {}",
+            line(&mark.to_string())
+        ));
+    }
+    if let Some(caller) = &call.provenance.caller {
+        text.push_str(&format!(
+            "\n     {} asks for this",
+            line(&caller.to_string())
+        ));
     }
     if call.origin == Origin::Mcp {
         text.push_str("\n     an MCP client asks for this");
@@ -223,10 +232,11 @@ fn listed(found: &Approvals, width: Option<usize>) -> String {
                 rule.tool.clone(),
                 allowed.to_owned(),
                 rule.twin_id.clone().unwrap_or_else(|| "all".into()),
-                rule.origin.map_or_else(
-                    || "all".into(),
-                    |origin| render::value(&serde_json::json!(origin)),
-                ),
+                match (&rule.caller, rule.origin) {
+                    (Some(caller), _) => caller.to_string(),
+                    (None, Some(origin)) => render::value(&serde_json::json!(origin)),
+                    (None, None) => "all".into(),
+                },
                 rule.id.clone(),
                 serde_json::json!(rule.arguments).to_string(),
             ]);
@@ -374,6 +384,7 @@ mod tests {
     fn call() -> Approval {
         Approval {
             origin: Origin::User,
+            provenance: Default::default(),
             after_outside_text: false,
             effect: Default::default(),
             names: Vec::new(),

@@ -77,7 +77,7 @@ pub const TEMPLATE: &str = r#"# Settings of this pagi node. Every line shows a d
 [work]
 # accept = false                                   # do tasks that other nodes offer; run --accept-work
 # max_parallel = 2                                 # at most so many at a time
-# tools = ["calculator", "did_verify_artifact", "hive_pull", "list_known_twins", "vc_verify"] # what they may use
+# tools = ["calculator", "clock", "did_verify_artifact", "hive_pull", "list_known_twins", "vc_verify"] # what they may use
 
 [hive]
 # review = "auto"                                  # "manual": a person approves all that is merged, not only settings (pagi artifact approve)

@@ -13,6 +13,7 @@ mod artifact;
 mod ask;
 mod backup;
 mod c_library;
+mod caller;
 mod client;
 mod completions;
 pub mod config;
@@ -161,6 +162,9 @@ enum Command {
     Approve(approvals::AnswerArgs),
     /// Refuse a waiting call
     Deny(approvals::AnswerArgs),
+    /// Which tools contacts, tokens and chats get
+    #[command(subcommand)]
+    Caller(caller::CallerCommand),
     /// Goals that run by time or by event
     #[command(subcommand)]
     Schedule(schedule::ScheduleCommand),
@@ -373,6 +377,7 @@ async fn dispatch(
         Command::Doctor => doctor::doctor(ctx).await,
         Command::Ask(args) => ask::ask(args, ctx).await,
         Command::Approvals(args) => approvals::approvals(args, ctx).await,
+        Command::Caller(command) => caller::caller(command, ctx).await,
         Command::Approve(args) => approvals::decide(args, true, ctx).await,
         Command::Deny(args) => approvals::decide(args, false, ctx).await,
         Command::Schedule(command) => schedule::schedule(command, ctx).await,

@@ -130,12 +130,17 @@ fn list(ctx: &Context, entries: &[Memory], none: &str) -> String {
             EntryKind::Goal => "goal",
             EntryKind::Answer => "answer",
         };
+        let marks = entry.provenance.all_marks().map(|mark| mark.to_string());
+        let text = match marks.collect::<Vec<_>>().join(", ") {
+            sources if sources.is_empty() => entry.content.clone(),
+            sources => format!("[from {sources}] {}", entry.content),
+        };
         table.row([
             entry.seq.to_string(),
             second,
             kind.to_owned(),
             entry.role.clone(),
-            entry.content.clone(),
+            text,
         ]);
     }
     table.render(ctx.width)

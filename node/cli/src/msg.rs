@@ -57,7 +57,7 @@ pub enum MsgCommand {
         #[command(flatten)]
         twin: TwinArg,
     },
-    /// Answer research questions of a DID
+    /// Answer research questions of a DID, with harmless tools; `pagi caller allow` opens more
     Allow {
         /// The DID, or a name
         did: String,

@@ -113,6 +113,7 @@ pub(crate) async fn schedule(command: ScheduleCommand, ctx: &Context) -> anyhow:
                     calls: args.max_calls,
                 },
                 to_did: args.to,
+                provenance: Default::default(),
                 webhook: args.webhook,
             };
             let made: Schedule = client.post("/schedules", &spec).await?;

@@ -2,6 +2,7 @@
 
 mod prepared;
 
+use pagi_api::callers::Provenance;
 use pagi_messages::{ArtifactReason, ArtifactStatus, Event};
 use pagi_task::Change;
 use serde_json::Value;
@@ -118,13 +119,14 @@ impl Batch {
         content: impl Into<String>,
         ts: impl Into<String>,
     ) -> Self {
-        self.memory_of_kind(MemoryKind::Added, twin_id, role, content, ts)
+        let kind = (MemoryKind::Added, Provenance::default());
+        self.memory_of_kind(kind, twin_id, role, content, ts)
     }
 
-    /// Like [`Batch::memory`], for goals and answers too.
+    /// Like [`Batch::memory`], for goals and answers too, and with where the text came from.
     pub fn memory_of_kind(
         self,
-        kind: MemoryKind,
+        (kind, provenance): (MemoryKind, Provenance),
         twin_id: impl Into<String>,
         role: Role,
         content: impl Into<String>,
@@ -138,6 +140,7 @@ impl Batch {
             content: content.into(),
             ts: ts.into(),
             kind,
+            provenance,
         }))
     }
 

@@ -2,6 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
+use pagi_api::callers::Provenance;
 use pagi_messages::{ArtifactReason, ArtifactStatus, Event, EventType};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -137,6 +138,8 @@ pub struct MemoryEntry {
     pub ts: String,
     /// How it came into the memory.
     pub kind: MemoryKind,
+    /// Where its text came from.
+    pub provenance: Provenance,
 }
 
 impl MemoryEntry {

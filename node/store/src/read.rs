@@ -437,6 +437,7 @@ fn memory_entry(twin_id: &str, seq: u64, bytes: &[u8]) -> Result<MemoryEntry, St
         content: stored.content,
         ts: stored.ts,
         kind: stored.kind,
+        provenance: stored.provenance,
     })
 }
 

@@ -308,6 +308,7 @@ scenario_agents() {
   done
   pagi far msg allow "$(pagi home twin list | jq -r '.[0].did')" >/dev/null
   token=$(pagi home token create agent --rights ask | jq -r .token)
+  pagi home caller allow token:agent forward_task >/dev/null
   knows_far() { pagi home status | jq -e 'any(.swarm.twins[]; .name == "of-far")'; }
   until_ok 90 "the far twin is known" knows_far
   pagi home msg names bind of-far "$(pagi far twin list | jq -r '.[0].did')" >/dev/null

@@ -58,8 +58,8 @@ pub trait Host: Send + Sync + 'static {
     /// The DID that the twin `twin_id` of this node has bound `name` to; `None` if no twin goes by that name.
     /// [`ApiError::Conflict`] if other nodes announce the name and the user has not bound it.
     async fn bound_did(&self, twin_id: &str, name: &str) -> Result<Option<String>, ApiError>;
-    /// What a twin can do.
-    async fn skills(&self, agent: &Agent) -> Result<Vec<Skill>, ApiError>;
+    /// What a twin can do for the token `caller`, or for any token.
+    async fn skills(&self, agent: &Agent, caller: Option<&str>) -> Result<Vec<Skill>, ApiError>;
     /// Whether goals go to a model that can use earlier turns of a conversation.
     fn has_model(&self) -> bool;
     /// Runs a goal. Dropping the future ends it.
@@ -73,6 +73,16 @@ pub trait Host: Send + Sync + 'static {
     async fn await_approvals(&self, ids: &[u64]) -> Result<(GoalStatus, String), ApiError>;
     /// Withdraws the approvals that are still pending.
     async fn withdraw(&self, ids: &[u64]);
+    /// Asks whether the task `task_id` of the token `caller` may be sent to a twin of another node: `None` if so,
+    /// else the approval that now waits. [`ApiError::Forbidden`] if it may not.
+    async fn request_forwarding(
+        &self,
+        from_twin: &str,
+        to: &Agent,
+        caller: &str,
+        task_id: &str,
+        question: &str,
+    ) -> Result<Option<u64>, ApiError>;
     /// Sends a question to a twin of another node. It is queued and retried while that node is offline.
     async fn send(
         &self,

@@ -27,6 +27,8 @@ pub(crate) enum Stage {
     Running,
     /// These calls wait for the node's user.
     Approvals(Vec<u64>),
+    /// It goes to another node once the node's user gives this approval.
+    Forwarding(u64),
     /// A twin of this node has sent it to another node.
     Sent {
         from_twin: String,
@@ -51,6 +53,9 @@ pub(crate) struct Record {
     pub(crate) task: Task,
     /// The name of the token that created the task. No other token sees it.
     pub(crate) owner: String,
+    /// That token has the right `admin`.
+    #[serde(default)]
+    pub(crate) is_admins: bool,
     pub(crate) agent: Agent,
     pub(crate) stage: Stage,
     /// Rises with each change of the task's state.
@@ -82,6 +87,7 @@ impl Record {
                 metadata: None,
             },
             owner,
+            is_admins: false,
             agent,
             stage: Stage::Ready,
             version: 1,
@@ -97,6 +103,7 @@ impl Record {
     pub(crate) fn approvals(&self) -> &[u64] {
         match &self.stage {
             Stage::Approvals(ids) => ids,
+            Stage::Forwarding(id) => std::slice::from_ref(id),
             _ => &[],
         }
     }

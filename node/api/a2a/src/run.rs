@@ -6,6 +6,7 @@ use a2a::{A2AError, Role, TaskState};
 use pagi_api::{
     ApiError,
     approvals::Origin,
+    callers::CallerId,
     goal::{Attachment, GoalRequest, GoalStatus, Interaction, Progress, StepKind},
     now_ms,
     schedules::Budget,
@@ -28,6 +29,7 @@ const PROGRESS_QUEUE: usize = 256;
 const INTERRUPTED: &str =
     "The node stopped during this task. It was not begun again, since it may have acted.";
 const UNANSWERED: &str = "The question was not answered in time. Send the request again.";
+const FORWARDING: &str = "This node's user has to approve that the task goes to another node.";
 const SUPERSEDED: &str = "A later task of this context took the place of this question.";
 
 impl Server {
@@ -56,7 +58,13 @@ impl Server {
                     Stage::Ready if record.agent.place == Place::Here => {
                         self.run_here(&record).await
                     }
-                    Stage::Ready => self.send_away(&record).await,
+                    Stage::Ready => self.send_away(&record, record.is_admins).await,
+                    Stage::Forwarding(id) => {
+                        match self.host.await_approvals(&[*id]).await.map_err(internal)? {
+                            (GoalStatus::Completed, _) => self.send_away(&record, true).await,
+                            (status, text) => self.end(key, status, &text, None).await,
+                        }
+                    }
                     Stage::Running => self.end(key, GoalStatus::Failed, INTERRUPTED, None).await,
                     Stage::Approvals(ids) => {
                         let (status, text) =
@@ -191,6 +199,7 @@ impl Server {
         let request = GoalRequest {
             // An agent's request never counts as the user's, whichever token it has.
             origin: Origin::Visitor,
+            caller: Some(CallerId::Token(record.owner.clone())),
             budget: Some(Budget::default()),
             attachments: asked.attachments,
             // Clients choose their context ids, so the token's name keeps them apart.
@@ -254,15 +263,36 @@ impl Server {
         .map(drop)
     }
 
-    /// Forwards the task to a twin of another node. That twin only reads, so a duplicate after a
-    /// crash is harmless.
-    async fn send_away(&self, record: &Record) -> Result<(), A2AError> {
+    /// Forwards the task to a twin of another node, or asks for approval first: that twin answers with what its
+    /// user opened to ours. After a crash the task may be sent twice.
+    async fn send_away(&self, record: &Record, is_approved: bool) -> Result<(), A2AError> {
         let key = &record.key();
         let agents = self.host.agents().await.map_err(internal)?;
         let own = agents.into_iter().find(|agent| agent.place == Place::Here);
         let own =
             own.ok_or_else(|| internal("this node has no twin that could pass the task on"))?;
         let goal = parts::asked(record.history())?.goal;
+        if !is_approved {
+            let (to, caller, task) = (&record.agent, &record.owner, &record.task.id);
+            match self
+                .host
+                .request_forwarding(&own.twin_id, to, caller, task, &goal)
+                .await
+            {
+                Ok(None) => {}
+                Ok(Some(id)) => {
+                    let (stage, state) = (Stage::Forwarding(id), TaskState::AuthRequired);
+                    return self
+                        .advance(key, stage, state, Some(FORWARDING))
+                        .await
+                        .map(drop);
+                }
+                Err(ApiError::Forbidden(why)) => {
+                    return self.end(key, GoalStatus::Refused, &why, None).await;
+                }
+                Err(error) => return Err(internal(error)),
+            }
+        }
         let message = match self
             .host
             .send(&own.twin_id, &record.agent.did, &goal, REMOTE_LIFE)

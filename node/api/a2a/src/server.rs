@@ -157,9 +157,15 @@ impl Server {
         }
     }
 
-    async fn card_of(&self, agent: &Agent, url: &str, is_public: bool) -> Result<Value, ApiError> {
-        let mut skills = self.host.skills(agent).await?;
-        skills.retain(|skill| skill.is_common || !is_public);
+    /// A twin's card for the token `caller`; without one, the public card.
+    async fn card_of(
+        &self,
+        agent: &Agent,
+        url: &str,
+        caller: Option<&str>,
+    ) -> Result<Value, ApiError> {
+        let mut skills = self.host.skills(agent, caller).await?;
+        skills.retain(|skill| skill.is_common || caller.is_some());
         Ok(card::signed(agent, &skills, url, &self.identity))
     }
 
@@ -170,7 +176,7 @@ impl Server {
     ) -> Result<Value, ApiError> {
         let agent = self.agent(name, request.only_twin.as_deref()).await?;
         let url = format!("{}/a2a/{}", request.origin, agent.did);
-        self.card_of(&agent, &url, false).await
+        self.card_of(&agent, &url, Some(&request.caller)).await
     }
 
     /// A task of this caller. Other callers' tasks are reported as not found (section 3.3.2).
@@ -324,6 +330,7 @@ impl Server {
                 agent,
                 SystemTime::now(),
             );
+            record.is_admins = request.is_admin;
             take(&mut record)?;
             let key = record.key();
             self.tasks.add(record).await?;
@@ -399,7 +406,7 @@ impl A2aServer for Server {
         self.card_of(
             &self.agent(None, None).await?,
             &format!("{origin}/a2a"),
-            true,
+            None,
         )
         .await
     }

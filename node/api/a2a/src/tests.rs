@@ -47,7 +47,7 @@ impl Host for Echo {
         Ok(None)
     }
 
-    async fn skills(&self, _: &Agent) -> Result<Vec<Skill>, ApiError> {
+    async fn skills(&self, _: &Agent, _: Option<&str>) -> Result<Vec<Skill>, ApiError> {
         Ok(vec![Skill::lesson(
             "1",
             &["sums".into()],
@@ -86,6 +86,17 @@ impl Host for Echo {
     }
 
     async fn withdraw(&self, _: &[u64]) {}
+
+    async fn request_forwarding(
+        &self,
+        _: &str,
+        _: &Agent,
+        _: &str,
+        _: &str,
+        _: &str,
+    ) -> Result<Option<u64>, ApiError> {
+        unreachable!()
+    }
 
     async fn send(&self, _: &str, _: &str, _: &str, _: Duration) -> Result<SentMessage, ApiError> {
         unreachable!()

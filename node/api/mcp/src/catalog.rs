@@ -216,7 +216,7 @@ impl NodeCatalog {
         }
         let done = self
             .0
-            .execute_tool(
+            .call_for_client(
                 tool,
                 ExecuteTool {
                     twin_id: Some(twin.twin_id),

@@ -23,14 +23,6 @@ pub(crate) fn server(api: &Api) -> Result<&dyn A2aServer, ApiError> {
     server.ok_or_else(|| ApiError::Unavailable("this node speaks no A2A".into()))
 }
 
-/// Deletes the A2A tasks of a revoked token, because its name may be given to somebody else.
-pub(crate) async fn forget(api: &Api, name: &str) -> Result<(), ApiError> {
-    match api.node.a2a() {
-        Some(server) => server.forget(name).await,
-        None => Ok(()),
-    }
-}
-
 fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
@@ -68,6 +60,7 @@ pub(crate) async fn serve(
         gone,
         caller: caller.grant.name.clone(),
         may_approve: caller.may(pagi_api::access::Right::Approve),
+        is_admin: caller.may(pagi_api::access::Right::Admin),
         only_twin: caller.grant.twin_id.clone(),
         origin: origin(&api, &parts.headers),
         method: parts.method.to_string(),

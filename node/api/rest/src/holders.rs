@@ -11,6 +11,7 @@ use std::{
 use pagi_api::{
     ApiError,
     access::{Grant, Holder},
+    callers::OWNER,
     now_text,
 };
 use serde::{Deserialize, Serialize};
@@ -20,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     ControlError, Token,
     failure::Failure,
-    rights::{Caller, Kind, OWNER},
+    rights::{Caller, Kind},
     tls::Endpoint,
 };
 

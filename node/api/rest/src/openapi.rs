@@ -153,6 +153,7 @@ fn path_parameters(route: &Route) -> Vec<Value> {
                 "plugin_name" => "The plugin's name.",
                 "name" => "The name of the token or phone.",
                 "service" | "friend" | "policy" => "Its name.",
+                "caller" => "`token:NAME`, `contact:DID` or `chat:@NAME:SERVER`.",
                 "cid" => "A CID.",
                 "task_id" => "The task's id.",
                 "schedule" => "The schedule's number.",
@@ -233,6 +234,7 @@ fn placeholder(segment: &str, variable: Option<&str>) -> String {
     match name.map(|name| variable.unwrap_or(name)) {
         Some("tool_name") => "calculator".into(),
         Some("registered_tool") => "weather".into(),
+        Some("caller") => "chat:@anna:example.org".into(),
         Some("plugin_name") => "text_stats".into(),
         Some(name) => name.to_ascii_uppercase(),
         None => segment.into(),

@@ -183,6 +183,7 @@ pub(crate) async fn redeem(api: &Api, shown: &str) -> Result<Token, Failure> {
 pub(crate) async fn remove(api: &Api, name: &str) -> Result<Holder, Failure> {
     let removed = api.holders.revoke(Kind::Phone, name).await?;
     settle(api).await;
+    api.forget_token(name).await?;
     Ok(removed)
 }
 

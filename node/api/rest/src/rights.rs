@@ -12,6 +12,7 @@ use futures::{StreamExt, stream};
 use pagi_api::{
     ApiError,
     access::{Grant, Right},
+    callers::{CallerId, OWNER},
 };
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
@@ -25,8 +26,6 @@ pub(crate) const ASK: &[Right] = &[Right::Ask];
 pub(crate) const APPROVE: &[Right] = &[Right::Approve];
 /// The rights to do directly what a goal could do only after approval.
 pub(crate) const ACT: &[Right] = &[Right::Ask, Right::Approve];
-/// The name of a caller that uses the socket or the node's own token.
-pub(crate) const OWNER: &str = "owner";
 
 /// The kind of credential that a caller presented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -61,6 +60,11 @@ impl Caller {
 
     pub(crate) fn may(&self, right: Right) -> bool {
         self.grant.rights.contains(&right) || self.grant.rights.contains(&Right::Admin)
+    }
+
+    /// The name under which its goals and texts are limited and stored; `None` for an admin.
+    pub(crate) fn id(&self) -> Option<CallerId> {
+        (!self.may(Right::Admin)).then(|| CallerId::Token(self.grant.name.clone()))
     }
 
     /// Fails unless the caller has `right`; `what` is the subject of the error message.

@@ -30,7 +30,7 @@ const about = call => [
     ['Can touch', call.touches?.length ? call.touches.map(place => h('', exact(place))) : 'Not stated'],
     ['Server', call.server ? exact(call.server) : 'No MCP server'],
     ['For the goal', call.goal && exact(call.goal)],
-    ['Goal given by', ORIGINS[call.origin] ?? call.origin],
+    ['Goal given by', call.caller ? exact(call.caller) : ORIGINS[call.origin] ?? call.origin],
   ]),
 ];
 
@@ -116,7 +116,7 @@ export function approvalList(look, nothing) {
 const ruleRow = rule => row([
   h('code', exact(rule.tool)), ' ', badge(rule.allowed ? 'allowed' : 'denied'),
   meta(rule.twin_id ? twinName(rule.twin_id) : 'Every twin',
-    rule.origin && `Goals given by: ${ORIGINS[rule.origin] ?? rule.origin}`,
+    (rule.caller || rule.origin) && `Goals given by: ${rule.caller ?? ORIGINS[rule.origin] ?? rule.origin}`,
     Object.entries(rule.arguments ?? {}).map(pair => exact(pair.join(' = '))),
     rule.allowed && rule.after_outside_text && 'Even after text from outside'),
 ], may('admin') && button('Remove', () => ask('Remove this rule?', h('code', exact(rule.tool)), 'Remove', () => remove(url`/rules/${rule.id}`))));

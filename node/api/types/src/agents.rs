@@ -17,6 +17,8 @@ pub struct A2aRequest {
     pub caller: String,
     /// The token may approve calls, so its web hooks may be local addresses.
     pub may_approve: bool,
+    /// The token has the right `admin`, so its tasks go to other nodes without approval.
+    pub is_admin: bool,
     /// The only twin that the token is for.
     pub only_twin: Option<String>,
     /// Scheme, host and port by which the caller knows this node.

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::callers::{CallerId, Provenance};
+
 /// A call that waits for the user's word, or waited for it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Approval {
@@ -36,6 +38,9 @@ pub struct Approval {
     /// Who gave that goal.
     #[serde(default)]
     pub origin: Origin,
+    /// The caller that gave it, and the outside text that it had been shown.
+    #[serde(flatten)]
+    pub provenance: Provenance,
     /// When it was asked, RFC 3339.
     pub asked_at: String,
     /// Until when it can be answered, RFC 3339.
@@ -153,6 +158,9 @@ pub struct ToolRule {
     /// Whose goals it is for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
+    /// The only caller it is for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub caller: Option<CallerId>,
     /// Patterns of arguments, by name.
     #[serde(default)]
     pub arguments: BTreeMap<String, String>,

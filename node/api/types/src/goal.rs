@@ -3,7 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::approvals::{Approval, Origin};
+use crate::{
+    approvals::{Approval, Origin},
+    callers::{CallerId, Marks},
+};
 
 /// The target of the spans that trace a goal. They hold names and outcomes, never what somebody wrote.
 pub const SPAN_TARGET: &str = "goal_spans";
@@ -157,6 +160,9 @@ pub struct GoalRequest {
     /// Who gives it. Only the user's own words count as permission for a call.
     #[serde(default)]
     pub origin: Origin,
+    /// The caller that it runs for, unless that is the owner. Only the right `admin` may choose one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub caller: Option<CallerId>,
     /// The reader of the event stream answers approvals, so the goal waits for each and then goes on.
     #[serde(default)]
     pub attended: bool,
@@ -177,10 +183,20 @@ impl GoalRequest {
         Self {
             goal: goal.into(),
             origin: Origin::User,
+            caller: None,
             attended: false,
             budget: None,
             attachments: Vec::new(),
             conversation: None,
+        }
+    }
+
+    /// A goal that comes from another node: a task, or the question of a contact.
+    pub fn of_peer(goal: impl Into<String>, caller: CallerId) -> Self {
+        Self {
+            origin: Origin::Peer,
+            caller: Some(caller),
+            ..Self::new(goal)
         }
     }
 }
@@ -353,6 +369,9 @@ pub struct ToolReply {
     /// What the text rests on, if not on the tool itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<Source>,
+    /// The outside text among the stored texts that it quotes.
+    #[serde(default, skip_serializing_if = "Marks::is_empty")]
+    pub marks: Marks,
 }
 
 /// The outcome of `POST /interact/{twin_id}`.

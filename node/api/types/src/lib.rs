@@ -8,6 +8,7 @@ pub mod access;
 pub mod agents;
 pub mod approvals;
 pub mod budget;
+pub mod callers;
 mod clock;
 pub mod content;
 pub mod daily;

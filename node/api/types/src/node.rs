@@ -99,7 +99,12 @@ pub trait Node: crate::trust::Trust + crate::daily::Daily + ToolAccess + 'static
     async fn patch_state(&self, twin_id: &str, patch: Value) -> Result<Twin, ApiError>;
 
     /// Adds to its memory.
-    async fn append_memory(&self, twin_id: &str, entry: AppendMemory) -> Result<Memory, ApiError>;
+    async fn append_memory(
+        &self,
+        twin_id: &str,
+        entry: AppendMemory,
+        caller: Option<crate::callers::CallerId>,
+    ) -> Result<Memory, ApiError>;
     /// Its newest entries, oldest first.
     async fn memories(&self, twin_id: &str, limit: Option<usize>) -> Result<Vec<Memory>, ApiError>;
     /// Its entries that fit `query`, best first.

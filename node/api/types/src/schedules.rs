@@ -30,6 +30,9 @@ pub struct NewSchedule {
     /// Results are also posted to this address, with an `Idempotency-Key` header.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub webhook: Option<String>,
+    /// Where its goal came from. It runs with the tools and memories of that caller.
+    #[serde(flatten)]
+    pub provenance: crate::callers::Provenance,
 }
 
 /// What happens to runs that were due while the machine was off.

@@ -6,6 +6,8 @@ use pagi_macros::dyn_async;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::callers::{CallerId, Callers, ChangeCaller, Opened};
+
 pub use crate::examples::{Example, Examples};
 use crate::{
     ApiError,
@@ -276,6 +278,18 @@ pub trait ToolAccess: Send + Sync {
         tool: &str,
         parameters: &Value,
     ) -> Result<Option<Approval>, ApiError>;
+    /// Makes a call that an MCP client may make, and tracks the outside text that goes in and comes out.
+    async fn call_for_client(&self, tool: &str, call: ExecuteTool) -> Result<ToolResult, ApiError>;
+    /// What is open to callers who are not the owner.
+    async fn callers(&self) -> Result<Callers, ApiError>;
+    /// Opens and closes tools for a caller.
+    async fn change_caller(
+        &self,
+        caller: &CallerId,
+        change: ChangeCaller,
+    ) -> Result<Opened, ApiError>;
+    /// Closes all that was opened to a caller, removes its rules and refuses its pending calls.
+    async fn forget_caller(&self, caller: &CallerId) -> Result<(), ApiError>;
     /// Waits until a call is done, has failed, is refused or has expired.
     async fn await_approval(&self, id: u64) -> Result<Approval, ApiError>;
     /// Adds a rule, in place of one for the same calls.

@@ -98,6 +98,9 @@ pub struct Memory {
     pub content: String,
     /// When (RFC 3339).
     pub ts: String,
+    /// Where the text came from.
+    #[serde(flatten)]
+    pub provenance: crate::callers::Provenance,
     /// How well it fits a search, higher is better; only in search results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub score: Option<f64>,

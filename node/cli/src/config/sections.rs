@@ -325,15 +325,7 @@ impl Default for WorkSection {
         Self {
             accept: false,
             max_parallel: 2,
-            tools: [
-                "calculator",
-                "did_verify_artifact",
-                "hive_pull",
-                "list_known_twins",
-                "vc_verify",
-            ]
-            .map(str::to_owned)
-            .into(),
+            tools: pagi_permission::HARMLESS_TOOLS.map(str::to_owned).into(),
         }
     }
 }

@@ -8,7 +8,8 @@ use std::{
 use pagi_a2a::{Agent, Host, Place, Server, Skill};
 use pagi_api::{
     ApiError,
-    approvals::{Answer, AnswerApproval},
+    approvals::{Answer, AnswerApproval, Origin},
+    callers::CallerId,
     goal::{GoalRequest, GoalStatus, Interaction, ProgressSink},
     messages::SentMessage,
     names::NameLookup,
@@ -16,11 +17,12 @@ use pagi_api::{
     twins::Twin,
 };
 use pagi_macros::dyn_async;
-use pagi_mail::{Mail, serves_research};
+use pagi_mail::Mail;
 use pagi_plugin_host::ToolSource;
 use pagi_twin::{Engine, Mind, NameError, TwinError};
+use serde_json::json;
 
-use super::{PagiNode, api::status::said};
+use super::{PagiNode, api::status::said, gateway::only_reads};
 
 struct Twins {
     mind: Mind,
@@ -85,19 +87,23 @@ impl Host for Twins {
         }
     }
 
-    async fn skills(&self, agent: &Agent) -> Result<Vec<Skill>, ApiError> {
+    async fn skills(&self, agent: &Agent, caller: Option<&str>) -> Result<Vec<Skill>, ApiError> {
         let node = self.node()?;
         let mut tools = node.gateway.allowed(if agent.place == Place::Here {
             &agent.twin_id
         } else {
             ""
         });
-        if agent.place == Place::Swarm {
-            tools.retain(|tool| {
-                tool.source == ToolSource::Native
-                    && serves_research(&tool.name, tool.annotations.read_only)
-            });
-        }
+        // An empty name stands for any token or contact, to which nothing was opened.
+        let (origin, caller) = match agent.place {
+            Place::Here => (
+                Origin::Visitor,
+                CallerId::Token(caller.unwrap_or_default().into()),
+            ),
+            Place::Swarm => (Origin::Peer, CallerId::Contact(String::new())),
+        };
+        let access = self.mind.permissions().access(origin, Some(caller))?;
+        tools.retain(|tool| access.may_call(&tool.name, !only_reads(tool)));
         let tools = tools.into_iter().map(|tool| Skill {
             is_common: tool.source == ToolSource::Native,
             examples: tool
@@ -158,6 +164,26 @@ impl Host for Twins {
             };
             // This fails if the user has just answered.
             let _ = self.mind.decide(*id, no).await;
+        }
+    }
+
+    async fn request_forwarding(
+        &self,
+        from_twin: &str,
+        to: &Agent,
+        caller: &str,
+        task_id: &str,
+        question: &str,
+    ) -> Result<Option<u64>, ApiError> {
+        let shown = json!({"to": to.name, "to_did": to.did, "question": question, "task": task_id});
+        let caller = CallerId::Token(caller.into());
+        match self
+            .mind
+            .request_forwarding(from_twin, caller, &shown)
+            .await?
+        {
+            Ok(approval) => Ok(approval.map(|approval| approval.id)),
+            Err(denied) => Err(ApiError::Forbidden(denied.message)),
         }
     }
 

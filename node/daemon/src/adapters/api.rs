@@ -13,7 +13,16 @@ use std::{sync::Arc, time::Instant};
 use futures::StreamExt;
 use pagi_api::{
     ApiError, EventFilter, EventStream, LoggedEvent, Node, PublishEvent, PublishedEvent, Thing,
-    goal::*, membership::*, messages::*, parse_cid, swarm::*, tools::*, twins::*, work::*,
+    approvals::Origin,
+    callers::{CallerId, Marks},
+    goal::*,
+    membership::*,
+    messages::*,
+    parse_cid,
+    swarm::*,
+    tools::*,
+    twins::*,
+    work::*,
 };
 use pagi_hive::{Hive, review};
 use pagi_macros::dyn_async;
@@ -123,9 +132,16 @@ impl Node for PagiNode {
         Ok(twin)
     }
 
-    async fn append_memory(&self, twin_id: &str, entry: AppendMemory) -> Result<Memory, ApiError> {
+    async fn append_memory(
+        &self,
+        twin_id: &str,
+        entry: AppendMemory,
+        caller: Option<CallerId>,
+    ) -> Result<Memory, ApiError> {
+        let access = self.mind.permissions().access(Origin::User, caller)?;
         self.mind
             .memory()
+            .within(access.memories(), Marks::new())
             .append(twin_id, entry)
             .await
             .map_err(ApiError::from)
@@ -220,7 +236,7 @@ impl Node for PagiNode {
     }
 
     async fn execute_tool(&self, name: &str, request: ExecuteTool) -> Result<ToolResult, ApiError> {
-        self.call(name, request).await
+        self.call(name, request, Marks::new()).await
     }
 
     async fn plugins(&self) -> Result<Vec<Plugin>, ApiError> {

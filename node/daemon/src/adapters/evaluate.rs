@@ -79,7 +79,7 @@ impl Sandbox {
         if !results.contains_key(&key) {
             let called = self
                 .host
-                .execute(&call.tool, &Caller { twin_id: None }, parameters)
+                .execute(&call.tool, &Caller::default(), parameters)
                 .await;
             results.insert(key.clone(), called.ok());
         }

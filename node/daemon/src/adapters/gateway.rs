@@ -4,22 +4,24 @@ use std::ops::Deref;
 
 use pagi_api::{
     approvals::Question,
+    callers::Provenance,
     content::{Content, Keep},
     tools::ToolInfo,
 };
 use pagi_builtin_tools::FILE_TOOLS;
 use pagi_gateway::{RUN_SCRIPT, real_name};
 use pagi_macros::dyn_async;
-use pagi_plugin_host::{ToolSource, ToolSpec};
+use pagi_plugin_host::{Caller, ToolSource, ToolSpec};
 use pagi_twin::ports::{CallFacts, CallFailure, Risk, Tools};
 use serde_json::Value;
 
 use super::{content::ContentNode, node_tools::failed};
 
-/// The node's tools whose results contain no third-party text.
-const OWN_RESULTS: [&str; 11] = [
+/// The node's tools whose results contain no outside text, or carry the marks of what they quote.
+const OWN_RESULTS: [&str; 12] = [
     "calculator",
     "clock",
+    "schedule_goal",
     "set_reminder",
     "list_reminders",
     "cancel_reminder",
@@ -100,13 +102,18 @@ impl Tools for Gateway {
         self.not_granted(twin_id).into_iter().map(info).collect()
     }
 
-    async fn call(
+    async fn call_with(
         &self,
         twin_id: &str,
         name: &str,
         parameters: Value,
+        provenance: Provenance,
     ) -> Result<Value, CallFailure> {
-        self.execute(name, Some(twin_id), parameters)
+        let caller = Caller {
+            provenance,
+            ..Caller::twin(twin_id)
+        };
+        self.execute(name, &caller, parameters)
             .await
             .map_err(failure)
     }
@@ -156,18 +163,22 @@ impl Tools for Gateway {
 impl pagi_hive::ports::Tools for Gateway {
     fn acts(&self, name: &str) -> bool {
         let spec = self.host().get(real_name(name));
-        spec.is_some_and(|spec| !info(spec).read_only)
+        spec.is_some_and(|spec| !only_reads(&spec))
     }
+}
+
+/// A server's annotations are only hints, and describe its own resources rather than this machine.
+pub(super) fn only_reads(spec: &ToolSpec) -> bool {
+    spec.annotations.read_only && !matches!(spec.source, ToolSource::Server { .. })
 }
 
 /// A tool as the planner sees it.
 pub(super) fn info(spec: ToolSpec) -> ToolInfo {
     ToolInfo {
+        read_only: only_reads(&spec),
         name: spec.name,
         description: spec.description,
         parameters: spec.parameters,
-        // A server's annotations are only hints, and describe its own resources rather than this machine.
-        read_only: spec.annotations.read_only && !matches!(spec.source, ToolSource::Server { .. }),
         examples: spec.examples,
     }
 }

@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use pagi_api::goal::GoalRequest;
+use pagi_api::{callers::CallerId, goal::GoalRequest};
 use pagi_macros::dyn_async;
 use pagi_mail::{
     MailError,
     ports::{ResearchResult, Stopped, Twins},
-    serves_research,
 };
 use pagi_messages::Did;
 use pagi_policy::EthicsGate;
-use pagi_twin::{Guest, Mind, TwinError};
+use pagi_twin::{Mind, TwinError};
 
 /// The twins whose messages mail sends and receives.
 pub(super) struct MailTwins(pub Mind);
@@ -40,15 +39,8 @@ impl Twins for MailTwins {
         asker: &Did,
         question: String,
     ) -> Result<ResearchResult, MailError> {
-        let tools = self.0.tools_of(twin_id).await.into_iter();
-        let tools = tools.filter(|tool| serves_research(&tool.name, tool.read_only));
-        let guest = Guest {
-            node: asker.clone(),
-            tools: tools.map(|tool| tool.name).collect(),
-        };
-        let goal = self
-            .0
-            .serve(twin_id, GoalRequest::new(question), guest, None);
+        let request = GoalRequest::of_peer(question, CallerId::Contact(asker.to_string()));
+        let goal = self.0.interact(twin_id, request, None);
         let done = goal.await.map_err(mail_error)?;
         Ok(ResearchResult {
             status: done.status,

@@ -29,7 +29,8 @@ fn remember(mind: Mind) -> Native {
             async move {
                 let input: In = read(parameters)?;
                 let twin_id = twin_or_default(&mind, &caller, input.twin_id)?;
-                let result = mind.memory().remember(&twin_id, &input.content).await;
+                let memory = mind.memory_for(&caller.provenance).map_err(failed)?;
+                let result = memory.remember(&twin_id, &input.content).await;
                 Ok(json!(result.map_err(failed)?))
             }
         },
@@ -58,7 +59,8 @@ fn recall(mind: Mind) -> Native {
                 let input: In = read(parameters)?;
                 let twin_id = twin_or_default(&mind, &caller, input.twin_id)?;
                 let query = input.query.as_deref();
-                let result = mind.memory().recall(&twin_id, query, input.limit).await;
+                let memory = mind.memory_for(&caller.provenance).map_err(failed)?;
+                let result = memory.recall(&twin_id, query, input.limit).await;
                 Ok(json!(result.map_err(failed)?))
             }
         },
@@ -86,7 +88,7 @@ fn forget(mind: Mind) -> Native {
             async move {
                 let input: In = read(parameters)?;
                 let twin_id = twin_or_default(&mind, &caller, input.twin_id)?;
-                let memory = mind.memory();
+                let memory = mind.memory_for(&caller.provenance).map_err(failed)?;
                 let result = match input.id.filter(|id| !id.is_empty()) {
                     Some(id) => memory.forget(&twin_id, &id).await,
                     None => memory.forget_matching(&twin_id, &input.description).await,

@@ -23,9 +23,6 @@ use super::{
     node_tools::{Native, READS, WRITES, failed, native, read, twin_or_default},
 };
 
-/// The tools for schedules and reminders. Goals of other nodes never get them.
-pub(super) const TOOLS: [&str; 4] = [SCHEDULE_GOAL, SET_REMINDER, LIST_REMINDERS, CANCEL_REMINDER];
-
 const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Rooms {
@@ -106,6 +103,7 @@ fn schedule_goal(scheduler: Arc<Scheduler>) -> Native {
             async move {
                 let spec = NewSchedule {
                     twin_id: caller.twin_id.unwrap_or_default(),
+                    provenance: caller.provenance,
                     ..read(parameters)?
                 };
                 let (made, reply) =
@@ -134,9 +132,12 @@ fn set_reminder(scheduler: Arc<Scheduler>) -> Native {
             async move {
                 let Parameters { when, text } = read(parameters)?;
                 let twin_id = caller.twin_id.unwrap_or_default();
-                let (made, reply) =
-                    to_the_end(async move { scheduler.set_reminder(twin_id, when, &text).await })
-                        .await?;
+                let (made, reply) = to_the_end(async move {
+                    scheduler
+                        .set_reminder(twin_id, when, &text, caller.provenance)
+                        .await
+                })
+                .await?;
                 Ok(result(&reply, json!({"id": made.id, "next": made.next})))
             }
         },

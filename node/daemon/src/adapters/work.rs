@@ -8,6 +8,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use pagi_api::{
     ApiError, Thing,
+    callers::CallerId,
     goal::{
         GoalRequest, GoalStatus, Interaction, Progress as GoalProgress, Step, StepKind, StepStatus,
     },
@@ -20,7 +21,7 @@ use pagi_macros::dyn_async;
 use pagi_messages::{Did, Request};
 use pagi_swarm::{InboundRequest, Swarm};
 use pagi_task::{LocalCapabilities, MAX_SUMMARY_BYTES, Outcome, Refusal, TaskId, TaskSpec};
-use pagi_twin::{Guest, Mind};
+use pagi_twin::Mind;
 use pagi_work::{
     Work, WorkError,
     ports::{Bench, Job, Progress, Wire, WireError},
@@ -99,7 +100,7 @@ impl Bench for TaskBench {
             return None;
         }
         let (twin_id, did) = active_twin(&self.mind).ok()??;
-        let tools = self.mind.open_tools(&twin_id, &self.section.tools).await;
+        let tools = self.mind.task_tools(&twin_id).await.ok()?;
         Some(LocalCapabilities {
             twin: did,
             keywords: self.mind.keywords(&tools),
@@ -130,15 +131,9 @@ impl TaskBench {
             .into_iter()
             .find(|twin| twin.did == job.twin.as_str())
             .ok_or_else(|| ApiError::Unavailable("the twin is not there any more".to_owned()))?;
-        let mut tools = self.section.tools.clone();
-        tools.retain(|name| !super::schedules::TOOLS.contains(&name.as_str()));
-        let guest = Guest {
-            node: job.task.asker,
-            tools,
-        };
         let (sink, mut steps) = mpsc::channel(STEPS);
-        let request = GoalRequest::new(job.goal.clone());
-        let goal = self.mind.serve(&twin.twin_id, request, guest, Some(sink));
+        let request = GoalRequest::of_peer(job.goal, CallerId::Task(job.task.asker.to_string()));
+        let goal = self.mind.interact(&twin.twin_id, request, Some(sink));
         tokio::pin!(goal);
         let done = loop {
             tokio::select! {

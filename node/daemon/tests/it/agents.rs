@@ -3,17 +3,22 @@
 use serde_json::{Value, json};
 
 use crate::{
+    http::Http,
     node::{Home, Node},
     wait::until,
 };
 
 async fn a2a(node: &Node, path: &str, method: &str, params: Value) -> Value {
+    a2a_as(&node.http, path, method, params).await
+}
+
+pub async fn a2a_as(caller: &Http, path: &str, method: &str, params: Value) -> Value {
     let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
-    let http = node.http.with("a2a-version", "1.0");
+    let http = caller.with("a2a-version", "1.0");
     http.post(path, &body).await.ok()["result"].take()
 }
 
-fn saying(text: &str, waits: bool) -> Value {
+pub fn saying(text: &str, waits: bool) -> Value {
     json!({"message": {"messageId": "m", "role": "ROLE_USER", "parts": [{"text": text}]},
            "configuration": {"returnImmediately": !waits}})
 }

@@ -8,6 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use pagi_api::callers::MemoryScope;
 use pagi_model::{Kept, ModelFault, Models, TextIndex, Vector};
 use pagi_store::{MemoryEntry, MemoryKind, Store};
 
@@ -175,14 +176,17 @@ impl Index {
     }
 
     /// The best `most` notes by meaning, the best `most` by words, and the newest `most` that have all `stems`.
-    /// Best first.
+    /// Best first, and only those that `scope` shows.
     pub(crate) fn search(
         &self,
         stems: &BTreeSet<String>,
         query: Option<&Vector>,
         most: usize,
+        scope: &MemoryScope,
     ) -> Vec<Hit> {
+        let is_shown = |at: usize| scope.shows_note(&self.notes[at].provenance);
         let mut ranked = self.by_words.rank(stems);
+        ranked.retain(|(at, _)| is_shown(*at));
         ranked.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
         let has_all = |(at, _): &&(usize, f64)| self.by_words.has_all(*at, stems);
         let mut scores: BTreeMap<usize, f64> =
@@ -195,7 +199,8 @@ impl Index {
             let hashes: Vec<u64> = stems.iter().map(|stem| hash(stem)).collect();
             let all = embeddings.index.search(&hashes, query, self.notes.len());
             scores.values_mut().for_each(|score| *score = 0.0);
-            for (rank, found) in all.into_iter().enumerate() {
+            let all = all.into_iter().filter(|one| is_shown(one.number as usize));
+            for (rank, found) in all.enumerate() {
                 let at = found.number as usize;
                 if rank < most || scores.contains_key(&at) {
                     scores.insert(at, f64::from(found.score));

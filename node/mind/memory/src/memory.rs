@@ -7,6 +7,7 @@ use std::{
 };
 
 use pagi_api::{
+    callers::{Marks, MemoryScope, Provenance},
     now_ms, now_text,
     twins::{self, AppendMemory, EntryKind},
 };
@@ -48,6 +49,10 @@ const MIN_SEARCH_SIMILARITY: f32 = 0.25;
 #[derive(Clone)]
 pub struct Memory {
     inner: Arc<Inner>,
+    /// What searches, contexts and the history show. Its reader also writes the new notes.
+    pub(crate) scope: MemoryScope,
+    /// The marks of new notes.
+    marks: Marks,
 }
 
 struct Inner {
@@ -74,6 +79,26 @@ impl Memory {
         };
         Self {
             inner: Arc::new(inner),
+            scope: MemoryScope::default(),
+            marks: Marks::new(),
+        }
+    }
+
+    /// The same memories as the reader of `scope` finds them, in place of the owner. New notes are stored as that
+    /// reader's, with `marks`.
+    #[must_use]
+    pub fn within(&self, scope: MemoryScope, marks: Marks) -> Self {
+        Self {
+            inner: Arc::clone(&self.inner),
+            scope,
+            marks,
+        }
+    }
+
+    pub(crate) fn shows(&self, entry: &MemoryEntry) -> bool {
+        match entry.kind {
+            MemoryKind::Added => self.scope.shows_note(&entry.provenance),
+            _ => self.scope.shows_history(&entry.provenance),
         }
     }
 
@@ -127,6 +152,7 @@ impl Memory {
             entries.retain(|entry| entry.kind != MemoryKind::Added);
             if is_all || entries.len() >= count {
                 entries.truncate(count);
+                entries.retain(|entry| self.shows(entry));
                 entries.reverse();
                 return Ok(entries);
             }
@@ -149,13 +175,14 @@ impl Memory {
         let hits = self
             .index(twin_id)
             .await?
-            .search(&stems, None, CONTEXT_NOTES);
+            .search(&stems, None, CONTEXT_NOTES, &self.scope);
         let mut entries: Vec<MemoryEntry> = hits.into_iter().map(|hit| hit.note).collect();
         let goals = self
             .earlier_goals(twin_id, goal, &entries, CONTEXT_GOALS)
             .await?;
         entries.extend(goals.into_iter().map(|(goal, _)| goal));
         entries.extend(self.store().memories(twin_id, Some(CONTEXT_RECENT), true)?);
+        entries.retain(|entry| self.shows(entry));
         entries.sort_by_key(|entry| entry.seq);
         entries.dedup_by_key(|entry| entry.seq);
         Ok(entries)
@@ -248,7 +275,7 @@ impl Memory {
         let needle = normalized(query);
         if found.is_empty() && !needle.is_empty() {
             let index = self.index(twin_id).await?;
-            let notes = index.notes.iter().rev();
+            let notes = index.notes.iter().rev().filter(|note| self.shows(note));
             let notes = notes.filter(|note| normalized(&note.content).contains(&needle));
             found.extend(notes.take(limit).map(|note| (note.clone(), 1.0)));
         }
@@ -307,7 +334,7 @@ impl Memory {
                 Err(error) => tracing::warn!(%error, "notes were not embedded"),
             }
         }
-        let found = index.search(stems, query.as_ref(), most);
+        let found = index.search(stems, query.as_ref(), most, &self.scope);
         drop(index);
         let (mut hits, mut seen) = (Vec::new(), BTreeSet::new());
         for hit in found {
@@ -363,7 +390,12 @@ impl Memory {
         role: Role,
         content: &str,
     ) -> Result<MemoryEntry, MemoryError> {
-        let batch = with_entry(batch, MemoryKind::Added, twin_id, role, content);
+        let provenance = Provenance {
+            caller: self.scope.reader.clone(),
+            marks: self.marks.clone(),
+        };
+        let kind = (MemoryKind::Added, provenance);
+        let batch = with_entry(batch, kind, twin_id, role, content);
         let note = self.store().write(batch).await?.memories.pop();
         self.prepare(twin_id);
         note.ok_or_else(|| MemoryError::Invalid("the store returned no entry".to_owned()))
@@ -392,7 +424,7 @@ impl Memory {
 /// Adds a memory entry and its event to `batch`. The event does not hold the text.
 pub fn with_entry(
     batch: Batch,
-    kind: MemoryKind,
+    (kind, provenance): (MemoryKind, Provenance),
     twin_id: &str,
     role: Role,
     content: &str,
@@ -405,7 +437,7 @@ pub fn with_entry(
         json!({"role": role.as_str(), "kind": entry_kind(kind), "bytes": content.len()}),
     );
     batch
-        .memory_of_kind(kind, twin_id, role, content, now_text())
+        .memory_of_kind((kind, provenance), twin_id, role, content, now_text())
         .event(event.about_twin(twin_id))
 }
 
@@ -441,6 +473,7 @@ pub(crate) fn view(entry: MemoryEntry, score: Option<f64>) -> twins::Memory {
         role: entry.role.to_string(),
         content: entry.content,
         ts: entry.ts,
+        provenance: entry.provenance,
         score: score.map(|score| (score * 1000.0).round() / 1000.0),
     }
 }

@@ -62,7 +62,7 @@ impl Memory {
         let existing = index
             .notes
             .iter()
-            .rfind(|note| is_same(note))
+            .rfind(|note| is_same(note) && note.provenance.caller == self.scope.reader)
             .map(|note| note.seq);
         drop(index);
         let existing = existing.map(|seq| self.store().memory(twin_id, seq));
@@ -108,13 +108,10 @@ impl Memory {
         let question = Question::parse(query);
         if query.is_empty() || question.is_for_all_notes {
             let index = self.index(twin_id).await?;
-            let newest = index
-                .notes
-                .iter()
-                .rev()
-                .take(limit.unwrap_or(LISTED_NOTES).max(1));
+            let shown = || index.notes.iter().rev().filter(|note| self.shows(note));
+            let newest = shown().take(limit.unwrap_or(LISTED_NOTES).max(1));
             let notes: Vec<Scored> = newest.map(|note| (note.clone(), 1.0)).collect();
-            let omitted = index.notes.len() - notes.len();
+            let omitted = shown().count() - notes.len();
             return Ok(Recalled {
                 is_everything: true,
                 ..reply::answered(notes, omitted)

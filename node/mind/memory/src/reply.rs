@@ -2,6 +2,7 @@
 
 use jiff::{Timestamp, tz::TimeZone};
 use pagi_api::{
+    callers::Marks,
     goal::{Choice, GoalStatus, Source, ToolReply},
     twins,
 };
@@ -52,7 +53,13 @@ fn reply(status: GoalStatus, text: impl Into<String>) -> ToolReply {
         status: Some(status),
         choices: Vec::new(),
         sources: Vec::new(),
+        marks: Marks::new(),
     }
+}
+
+fn marks<'a>(notes: impl IntoIterator<Item = &'a MemoryEntry>) -> Marks {
+    let notes = notes.into_iter();
+    notes.flat_map(|note| note.provenance.all_marks()).collect()
 }
 
 fn date(note: &MemoryEntry) -> String {
@@ -110,6 +117,7 @@ pub(crate) fn noted(note: &MemoryEntry, similar: &[MemoryEntry]) -> Remembered {
     Remembered {
         reply: ToolReply {
             choices: similar.iter().map(forget_choice).collect(),
+            marks: marks(similar),
             ..reply(GoalStatus::Completed, text)
         },
         id: note.id.clone(),
@@ -145,6 +153,7 @@ pub(crate) fn answered(notes: Vec<Scored>, omitted: usize) -> Recalled {
     Recalled {
         reply: ToolReply {
             sources: notes.iter().map(source).collect(),
+            marks: marks(notes.iter().map(|(note, _)| note)),
             ..reply(GoalStatus::Completed, text)
         },
         memories: views(notes),
@@ -165,7 +174,10 @@ pub(crate) fn unanswered(related: Vec<Scored>) -> Recalled {
         ),
     };
     Recalled {
-        reply: reply(GoalStatus::Failed, text),
+        reply: ToolReply {
+            marks: marks(related.iter().map(|(note, _)| note)),
+            ..reply(GoalStatus::Failed, text)
+        },
         memories: views(related),
         is_everything: false,
     }
@@ -185,6 +197,7 @@ pub(crate) fn which_to_forget(notes: &[MemoryEntry]) -> ToolReply {
     };
     ToolReply {
         choices: notes.iter().map(forget_choice).collect(),
+        marks: marks(notes),
         ..reply(GoalStatus::Unsure, text)
     }
 }

@@ -8,8 +8,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use pagi_api::{
     approvals::{
-        Answer, AnswerApproval, Approval, ApprovalState, Approvals, Effect, Question, ToolRule,
+        Answer, AnswerApproval, Approval, ApprovalState, Approvals, Effect, Origin, Question,
+        ToolRule,
     },
+    callers::CallerId,
     now_ms, now_text,
 };
 use pagi_messages::{Event, EventType, event::from_unix_ms};
@@ -26,8 +28,10 @@ const CALLS: &str = "approvals/";
 const LAST_ID: &str = "approval_last_id";
 /// How long a pending call can be answered before it expires.
 const LASTS: Duration = Duration::from_secs(24 * 3600);
-/// Maximum number of stored calls. Pending ones are evicted last.
+/// Maximum number of stored calls of the owner, and of MCP clients. Pending ones are evicted last.
 const MOST: usize = 200;
+/// Maximum number of stored calls of each other caller. Pending ones are never evicted.
+const MOST_PER_CALLER: usize = 20;
 /// How long an MCP server waits for the user to answer its question.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -48,6 +52,11 @@ fn at(now: Timestamp, mut approval: Approval) -> Approval {
     approval
 }
 
+/// Whose share of the stored calls a call takes. A call only evicts others of the same share.
+fn share(call: &Approval) -> (Option<&CallerId>, bool) {
+    (call.provenance.caller.as_ref(), call.origin == Origin::Mcp)
+}
+
 impl Permissions {
     /// Pending and past approvals, newest first, and the user's standing rules.
     ///
@@ -66,7 +75,7 @@ impl Permissions {
     /// Stores a call until the user answers. If the same call is already pending, returns that one.
     ///
     /// # Errors
-    /// Store errors.
+    /// [`PermissionError::TooManyPending`], and store errors.
     pub async fn ask_user(&self, draft: Approval) -> Result<Approval, PermissionError> {
         let (twin_id, tool) = (draft.twin_id.as_str(), draft.tool.as_str());
         let lasts = if draft.question.is_some() {
@@ -76,7 +85,9 @@ impl Permissions {
         };
         let _one = self.inner.approving.lock().await;
         let known = self.approvals()?.calls;
-        let same = known.iter().find(|call| {
+        let mut old: Vec<&Approval> = known.iter().rev().collect();
+        old.retain(|call| share(call) == share(&draft));
+        let same = old.iter().copied().find(|call| {
             let waits = call.state == ApprovalState::Waiting;
             waits
                 && (&*call.twin_id, &*call.tool, &call.parameters)
@@ -88,6 +99,16 @@ impl Permissions {
         });
         if let Some(same) = same {
             return Ok(same.clone());
+        }
+        // Evict calls that are no longer pending first, oldest first.
+        let is_pending =
+            |call: &&Approval| matches!(call.state, ApprovalState::Waiting | ApprovalState::Begun);
+        old.sort_by_key(is_pending);
+        let is_owners = draft.provenance.caller.is_none();
+        let most = if is_owners { MOST } else { MOST_PER_CALLER };
+        old.truncate((old.len() + 1).saturating_sub(most));
+        if !is_owners && old.iter().any(is_pending) {
+            return Err(PermissionError::TooManyPending(most));
         }
         let now = Timestamp::now();
         let approval = Approval {
@@ -102,10 +123,7 @@ impl Permissions {
         let mut batch = Batch::new()
             .document(call_name(approval.id), json!(approval))
             .event(event.about(tool));
-        // Evict calls that are no longer pending first, oldest first.
-        let mut old: Vec<&Approval> = known.iter().rev().collect();
-        old.sort_by_key(|call| call.state == ApprovalState::Waiting);
-        for call in old.iter().take((known.len() + 1).saturating_sub(MOST)) {
+        for call in old {
             batch = batch.document_gone(call_name(call.id));
         }
         self.store().write(batch).await?;
@@ -175,6 +193,7 @@ impl Permissions {
                 tool: approval.tool.clone(),
                 twin_id: Some(approval.twin_id.clone()),
                 origin: is_yes.then_some(approval.origin),
+                caller: approval.provenance.caller.clone().filter(|_| is_yes),
                 allowed: is_yes,
                 after_outside_text: approval.after_outside_text,
                 fingerprint: approval.effect.fingerprint.clone().filter(|_| is_yes),
@@ -183,12 +202,7 @@ impl Permissions {
             batch = with_rule(batch, &mut rule);
         }
         if !is_yes {
-            // Notify other pages that show the call that it has been answered.
-            let payload = json!({"approval": id, "tool": approval.tool, "state": approval.state});
-            batch = batch.event(
-                event_now(EventType::ActionRequested, "approvals", payload)
-                    .about_twin(&approval.twin_id),
-            );
+            batch = batch.event(refusal_event(&approval));
         }
         // Persist before calling, so that a crash cannot cause a second call.
         self.store().write(settled(batch, &approval)).await?;
@@ -196,6 +210,18 @@ impl Permissions {
             self.inner.settled.notify_waiters();
         }
         Ok(approval)
+    }
+
+    /// A batch that refuses the pending calls of `caller`. They stay stored, so that their ids are not given again.
+    pub(crate) fn withdrawal(&self, caller: &CallerId) -> Result<Batch, PermissionError> {
+        let mut batch = Batch::new();
+        for mut call in self.approvals()?.calls {
+            if call.state == ApprovalState::Waiting && share(&call).0 == Some(caller) {
+                call.state = ApprovalState::Refused;
+                batch = settled(batch.event(refusal_event(&call)), &call);
+            }
+        }
+        Ok(batch)
     }
 
     /// Records the outcome of an approved call: the tool's result, or why it failed.
@@ -336,6 +362,12 @@ fn settled(batch: Batch, approval: &Approval) -> Batch {
     batch
         .document(call_name(approval.id), json!(approval))
         .audit(audit.about(&approval.tool).with_detail(detail))
+}
+
+/// The event that notifies the pages that show a call that it was refused.
+fn refusal_event(call: &Approval) -> Event {
+    let payload = json!({"approval": call.id, "tool": call.tool, "state": call.state});
+    event_now(EventType::ActionRequested, "approvals", payload).about_twin(&call.twin_id)
 }
 
 /// An event with the current time and a fresh id.

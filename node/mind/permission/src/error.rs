@@ -22,6 +22,9 @@ pub enum PermissionError {
     /// A rule or the mode now forbids the call; the text says which.
     #[error("{0}")]
     Denied(String),
+    /// The caller has as many pending calls as it may have.
+    #[error("{0} calls of this caller wait for approval already; ask again when some are answered")]
+    TooManyPending(usize),
     /// The store failed; nothing was acknowledged.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -38,6 +41,7 @@ impl From<PermissionError> for ApiError {
             PermissionError::ToolChanged | PermissionError::Denied(_) => {
                 Self::invalid(error.to_string())
             }
+            PermissionError::TooManyPending(_) => Self::TooMany(error.to_string()),
             PermissionError::Store(error) => error.into(),
         }
     }

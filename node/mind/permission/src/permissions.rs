@@ -1,11 +1,15 @@
 //! The handle that owns the mode, the rules and the approvals.
 
 use std::{
+    collections::BTreeSet,
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
-use pagi_api::approvals::{Approval, Origin};
+use pagi_api::{
+    approvals::{Approval, Origin},
+    callers::{Mark, Marks},
+};
 use pagi_store::Store;
 use serde_json::Value;
 use tokio::sync::{Notify, broadcast};
@@ -28,23 +32,27 @@ pub struct Permissions {
 pub(crate) struct Inner {
     store: Store,
     pub(crate) mode: Mode,
-    /// Held while an approval is created or decided.
+    /// The tools that are open to tasks of other nodes.
+    pub(crate) task_tools: BTreeSet<String>,
+    /// Held while an approval is created or decided, and while a caller is changed.
     pub(crate) approving: tokio::sync::Mutex<()>,
     /// Notified when a pending approval is settled.
     pub(crate) settled: Notify,
     /// Answers to questions of MCP servers, by approval id.
     pub(crate) answers: broadcast::Sender<(u64, Option<Value>)>,
-    /// When an MCP client last read messages or content.
+    /// When an MCP client was last shown outside text.
     client_read_at: Mutex<Option<Instant>>,
 }
 
 impl Permissions {
-    /// The rules and approvals in `store`. `mode` applies where no rule does.
+    /// The rules and approvals in `store`. `mode` applies where no rule does. `task_tools` are open to tasks of
+    /// other nodes.
     #[must_use]
-    pub fn new(store: Store, mode: Mode) -> Self {
+    pub fn new(store: Store, mode: Mode, task_tools: BTreeSet<String>) -> Self {
         let inner = Inner {
             store,
             mode,
+            task_tools,
             approving: tokio::sync::Mutex::default(),
             settled: Notify::new(),
             answers: broadcast::Sender::new(16),
@@ -98,9 +106,14 @@ impl Permissions {
         facts: Option<CallFacts>,
     ) -> Result<(Approval, Permission), PermissionError> {
         let (mut call, mut wanted) = draft(twin_id, tool, parameters, facts);
-        call.after_outside_text = self.client_has_read(tool) && wanted.risk == Risk::Acts;
+        let marks = self.client_marks();
+        if READ_OUTSIDE_TEXT.contains(&tool) {
+            self.show_client(&[Mark::Tool { name: tool.into() }].into());
+        }
+        call.after_outside_text = !marks.is_empty() && wanted.risk == Risk::Acts;
         wanted.after_outside_text = call.after_outside_text;
         call.origin = Origin::Mcp;
+        call.provenance.marks = marks;
         let decision = self.evaluate(self.tool_rule(&call)?, wanted);
         Ok((call, decision))
     }
@@ -122,15 +135,21 @@ impl Permissions {
         denial.map_or(Ok(()), |reason| Err(PermissionError::Denied(reason)))
     }
 
-    /// Records that an MCP client calls `tool`. Returns whether a client recently read text from strangers.
-    pub fn client_has_read(&self, tool: &str) -> bool {
+    /// The marks of what an MCP client writes: one if a client was recently shown outside text.
+    #[must_use]
+    pub fn client_marks(&self) -> Marks {
         let read_at = self.inner.client_read_at.lock();
-        let mut read_at = read_at.unwrap_or_else(PoisonError::into_inner);
-        let has_read = read_at.is_some_and(|at| at.elapsed() < CLIENT_MEMORY);
-        if READ_OUTSIDE_TEXT.contains(&tool) {
-            *read_at = Some(Instant::now());
+        let read_at = read_at.unwrap_or_else(PoisonError::into_inner);
+        let recent = read_at.filter(|at| at.elapsed() < CLIENT_MEMORY);
+        recent.map(|_| Mark::Client).into_iter().collect()
+    }
+
+    /// Records that an MCP client is shown a text with these marks.
+    pub fn show_client(&self, marks: &Marks) {
+        if !marks.is_empty() {
+            let read_at = self.inner.client_read_at.lock();
+            *read_at.unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
         }
-        has_read
     }
 
     /// Checks that nothing has come to forbid a call since the user was asked. `facts` describe its tool now.

@@ -49,6 +49,9 @@ pub(crate) fn with_rule(batch: Batch, rule: &mut ToolRule) -> Batch {
     let calls = json!([rule.tool, rule.twin_id, rule.origin, rule.arguments]);
     let mut hasher = DefaultHasher::new();
     calls.to_string().hash(&mut hasher);
+    if let Some(caller) = &rule.caller {
+        caller.to_string().hash(&mut hasher);
+    }
     rule.id = format!("{:08x}", hasher.finish() as u32);
     batch.document(format!("{RULES}{}", rule.id), json!(rule))
 }
@@ -83,10 +86,14 @@ impl Permissions {
     /// # Errors
     /// Store errors.
     pub fn tool_rule(&self, call: &Approval) -> Result<Option<bool>, PermissionError> {
+        let is_specific = |rule: &ToolRule| rule.origin.is_some() || rule.caller.is_some();
         let matches = |rule: &ToolRule| {
             WildMatch::new(&rule.tool).matches(&call.tool)
                 && rule.twin_id.as_ref().is_none_or(|id| *id == call.twin_id)
                 && rule.origin.is_none_or(|only| only == call.origin)
+                && (rule.caller.is_none() || rule.caller == call.provenance.caller)
+                // A visitor can request any act, so a rule allows it one only if it is meant for visitors.
+                && (!rule.allowed || call.origin != Origin::Visitor || is_specific(rule))
                 && (rule.fingerprint.is_none() || rule.fingerprint == call.effect.fingerprint)
                 && (!rule.allowed || rule.after_outside_text || !call.after_outside_text)
                 && arguments_match(rule, call)

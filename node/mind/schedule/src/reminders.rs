@@ -3,6 +3,7 @@
 use jiff::{Timestamp, ZonedDateTime, civil::Date, tz::TimeZone};
 use pagi_api::{
     ApiError,
+    callers::{Marks, Provenance},
     goal::{Choice, GoalStatus, ToolReply},
     schedules::{NewSchedule, Schedule, ScheduleState},
 };
@@ -118,6 +119,7 @@ fn reply(status: Option<GoalStatus>, text: String, choices: Vec<Choice>) -> Tool
         status,
         choices,
         sources: Vec::new(),
+        marks: Marks::new(),
     }
 }
 
@@ -193,6 +195,19 @@ impl<'a> Search<'a> {
             self.date.map(|date| format!(" for {}", day_in_words(date))),
         ];
         parts.into_iter().flatten().collect()
+    }
+
+    /// `reply` with the marks of the schedules that it may quote.
+    fn marked(&self, reply: ToolReply) -> ToolReply {
+        let quoted = match self.is_weak {
+            true => &self.active,
+            false => &self.found,
+        };
+        let provenances = quoted.iter().map(|entry| &entry.spec.provenance);
+        ToolReply {
+            marks: provenances.flat_map(Provenance::all_marks).collect(),
+            ..reply
+        }
     }
 
     fn nothing(&self) -> String {
@@ -312,6 +327,7 @@ impl Scheduler {
         twin_id: String,
         when: String,
         text: &str,
+        provenance: Provenance,
     ) -> Result<(Schedule, ToolReply), ApiError> {
         let text = text.trim();
         if text.is_empty() {
@@ -324,6 +340,7 @@ impl Scheduler {
             when,
             goal,
             twin_id,
+            provenance,
             ..NewSchedule::default()
         };
         Ok(confirmation(
@@ -343,7 +360,10 @@ impl Scheduler {
         let entries = self.active(twin_id).await;
         let search = Search::new(&entries, selection, self.date(selection)?);
         let found = search.found.iter().filter(|_| !search.is_weak);
-        Ok((found.map(|entry| entry.view()).collect(), search.list()))
+        Ok((
+            found.map(|entry| entry.view()).collect(),
+            search.marked(search.list()),
+        ))
     }
 
     /// Removes the twin's schedule that `selection` clearly names, and returns the numbers of those removed.
@@ -357,11 +377,12 @@ impl Scheduler {
         selection: &Selection,
     ) -> Result<(Vec<u64>, ToolReply), ApiError> {
         let entries = self.active(twin_id).await;
-        let (ids, reply) = Search::new(&entries, selection, self.date(selection)?).cancel();
+        let search = Search::new(&entries, selection, self.date(selection)?);
+        let (ids, reply) = search.cancel();
         if !ids.is_empty() {
             self.remove_all(&ids).await?;
         }
-        Ok((ids, reply))
+        Ok((ids, search.marked(reply)))
     }
 
     async fn active(&self, twin_id: &str) -> Vec<Entry> {

@@ -272,7 +272,7 @@ async fn with_reminders() -> Rig {
         ("every Friday at 12:00", "water the plants"),
     ] {
         rig.scheduler
-            .set_reminder("a".into(), when.into(), text)
+            .set_reminder("a".into(), when.into(), text, Default::default())
             .await
             .unwrap();
     }
@@ -357,9 +357,12 @@ async fn only_a_clear_match_is_cancelled_without_a_question() {
 async fn a_reminder_is_said_back_and_delivered_whatever_its_words() {
     let mut rig = Rig::new(Missed::Run).await;
     rig.scheduler.remove(1).await.unwrap();
-    let set =
-        rig.scheduler
-            .set_reminder("a".into(), "2027-01-05T12:00".into(), "if in doubt, rest");
+    let set = rig.scheduler.set_reminder(
+        "a".into(),
+        "2027-01-05T12:00".into(),
+        "if in doubt, rest",
+        Default::default(),
+    );
     let (made, reply) = set.await.unwrap();
     assert_eq!(made.spec.goal, "Remind me: if in doubt, rest");
     assert!(

@@ -117,7 +117,6 @@ impl Execution<'_> {
         what: &str,
     ) -> Result<Option<(i8, pagi_api::twins::Memory)>, TwinError> {
         let notes = self
-            .mind
             .memory()
             .search_notes(&self.trace.twin.twin_id, what, NOTES)
             .await?;
@@ -138,7 +137,7 @@ impl Execution<'_> {
         let (what, Ok(start), true) = (
             text("what"),
             text("start").parse::<Timestamp>(),
-            self.trace.leaves_marks(),
+            self.trace.is_remembered(),
         ) else {
             return Ok(Outcome::failed(
                 "I cannot do this: only the twin's user can make appointments.",
@@ -157,6 +156,7 @@ impl Execution<'_> {
                     " The hour follows your note \u{201c}{}\u{201d}.",
                     note.content
                 );
+                self.trace.read(note.provenance.all_marks());
                 notes.push(Source::Note {
                     id: note.id,
                     ts: note.ts,

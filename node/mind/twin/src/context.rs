@@ -76,7 +76,7 @@ pub struct Told {
 }
 
 /// The reference of the instructions.
-const SYSTEM_PROMPT: &str = "instructions.system_prompt";
+pub(crate) const SYSTEM_PROMPT: &str = "instructions.system_prompt";
 /// The reference of the part that describes the mood.
 const MOOD: &str = "emotion";
 /// Number of recent conversation entries included regardless of relevance: three questions and their answers.
@@ -518,6 +518,7 @@ mod tests {
                 content: (*content).to_owned(),
                 ts,
                 kind: pagi_store::MemoryKind::Added,
+                provenance: Default::default(),
             }
         });
         let playbook = playbook.unwrap();

@@ -107,10 +107,8 @@ impl Execution<'_> {
         let (mind, playbook, trace) = (self.mind, self.playbook, &*self.trace);
         let gate = mind.gate(playbook)?;
         let mut all = self.analysis.tools.clone();
-        if trace.guest.is_none() {
-            all.extend(mind.inner.tools.for_models(&trace.twin.twin_id));
-        }
-        all.retain(|tool| trace.may_call(&tool.name));
+        all.extend(mind.inner.tools.for_models(&trace.twin.twin_id));
+        all.retain(|tool| trace.may_call(&tool.name, !tool.read_only));
         let ranked = ranked(&mind.inner.planners.embeddings, &trace.goal, &all).await;
         let settings = Playbook::from_document(playbook.state.settings()).unwrap_or_default();
         let system = system_message(trace, context);
@@ -157,7 +155,6 @@ impl Execution<'_> {
         model: &ChatModel,
         conversation: &mut Conversation<'_>,
     ) -> Result<Turn, Stop> {
-        let has_outside_text = self.any_returns_outside_text(&conversation.calls);
         let trace = &mut *self.trace;
         let start = Instant::now();
         trace.model_asked(model.name()).await?;
@@ -166,7 +163,7 @@ impl Execution<'_> {
         conversation
             .results
             .fit(&mut conversation.messages, conversation.room);
-        trace.read_outside_text = !trace.attachments.is_empty() || has_outside_text;
+        trace.read_outside_text = !trace.marks.is_empty();
         let mut offered = shortlist(&conversation.ranked, conversation.by_meaning);
         offered.extend(conversation.results.tool());
         let tokens = prompt_tokens(&conversation.messages, &offered);
@@ -191,13 +188,6 @@ impl Execution<'_> {
             return Err(Stop::Refused(Box::new(refusal)));
         }
         Ok(turn)
-    }
-
-    fn any_returns_outside_text(&self, calls: &[Executed]) -> bool {
-        calls.iter().any(|call| {
-            let facts = self.mind.inner.tools.facts(&call.tool, &Value::Null);
-            facts.is_none_or(|facts| facts.returns_outside_text)
-        })
     }
 
     /// Does what a model asks for, and adds the result to the conversation.
@@ -306,7 +296,7 @@ fn out_of_turns(model: &ChatModel, calls: &[Executed]) -> Outcome {
 fn system_message(trace: &Trace, context: &Told) -> String {
     format!(
         "{}{}\nWhere you cannot reach the goal, or did not, begin your answer with {UNREACHED} and say why.\n{}",
-        who(&trace.twin.state, trace.guest.is_none()),
+        who(&trace.twin.state, trace.access.caller().is_none()),
         context.system,
         date_line(&ZonedDateTime::now(), time_zone().as_deref())
     )

@@ -4,9 +4,11 @@ use std::time::Instant;
 
 use pagi_api::{
     approvals::Origin,
+    callers::Marks,
     goal::{GoalStatus, Source, ToolReply},
     tools::ToolInfo,
 };
+use pagi_memory::Memory;
 use pagi_planner::{Call, Decline, Need, Plan, Question, Step, Understanding, add_own_did};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -95,6 +97,12 @@ fn from_failure(tool: &str, failure: &CallFailure) -> Outcome {
 }
 
 impl Execution<'_> {
+    /// The memories that the goal is shown.
+    pub(crate) fn memory(&self) -> Memory {
+        let scope = self.trace.access.memories();
+        self.mind.memory().within(scope, Marks::new())
+    }
+
     /// Does what the planner made of the goal.
     pub(crate) async fn run(&mut self) -> Result<Outcome, Stop> {
         let analysis = self.analysis;
@@ -254,7 +262,6 @@ impl Execution<'_> {
             return Ok(None);
         }
         let found = self
-            .mind
             .memory()
             .answer(&self.trace.twin.twin_id, &self.trace.goal)
             .await?;
@@ -268,6 +275,7 @@ impl Execution<'_> {
             return Ok(None);
         }
         if found.reply.status == Some(GoalStatus::Failed) {
+            self.trace.read(found.reply.marks.clone());
             return Ok(Some(from_reply(RECALL, found.reply)));
         }
         let query = [("query".to_owned(), json!(self.trace.goal))];

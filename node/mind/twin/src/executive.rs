@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use pagi_api::{
     approvals::Origin,
+    callers::{Mark, Marks},
     goal::{GoalRequest, GoalStatus, Interaction, ProgressSink, SPAN_TARGET, StepKind, StepStatus},
 };
 use pagi_policy::{Refusal, Subject, Verdict};
@@ -19,7 +20,7 @@ use crate::{
     conversation::unanswered,
     error::TwinError,
     execution::Execution,
-    guest::{Guest, Running, may_call},
+    guest::Running,
     intents::Intent,
     mind::Mind,
     outcome::{Outcome, Stop},
@@ -37,7 +38,7 @@ pub(crate) struct Ended {
 }
 
 impl Mind {
-    /// Runs a goal of `twin_id`; steps go to `progress` as they end.
+    /// Runs a goal of `twin_id`; steps go to `progress` as they end. Dropping the future ends the goal.
     ///
     /// A refused, failed or unsure goal is an `Ok` whose status says so.
     ///
@@ -50,22 +51,23 @@ impl Mind {
         progress: Option<ProgressSink>,
     ) -> Result<Interaction, TwinError> {
         Ok(self
-            .reach(twin_id, request, None, progress)
+            .reach(twin_id, request, Marks::new(), progress)
             .await?
             .interaction)
     }
 
-    /// Runs a goal of the node's user, or of a `guest`.
+    /// Runs a goal whose own text has these `marks`.
     #[tracing::instrument(target = SPAN_TARGET, level = "trace", name = "invoke_agent", skip_all,
         fields(gen_ai.operation.name = "invoke_agent", gen_ai.agent.id = twin_id, otel.status_code))]
     pub(crate) async fn reach(
         &self,
         twin_id: &str,
         mut request: GoalRequest,
-        guest: Option<Guest>,
+        mut marks: Marks,
         progress: Option<ProgressSink>,
     ) -> Result<Ended, TwinError> {
-        let _running = guest.is_none().then(|| Running::enter(&self.inner.running));
+        let is_local = request.origin != Origin::Peer;
+        let _running = is_local.then(|| Running::enter(&self.inner.running));
         let (twin, start) = (self.require(twin_id)?, Instant::now());
         let mut removal = self.inner.removals.of(twin_id).subscribe();
         self.going(&twin)?;
@@ -79,8 +81,10 @@ impl Mind {
                 "the name of a conversation may have at most {MAX_NAME_BYTES} bytes"
             )));
         }
-        if guest.is_some() {
-            request.origin = Origin::Peer;
+        let permissions = self.permissions();
+        let access = permissions.access(request.origin, request.caller.take())?;
+        if request.origin == Origin::Mcp {
+            marks.extend(permissions.client_marks());
         }
         let conversation = Conversation {
             twin_id: twin_id.to_owned(),
@@ -88,19 +92,18 @@ impl Mind {
             name: request.conversation.take(),
         };
         let playbook = self.inner.collective.playbook();
-        let is_open = |tool: &str| may_call(request.origin, guest.as_ref(), tool);
         let analysis = self
             .analyse(
                 (twin_id, &request.goal),
                 &playbook.state,
-                is_open,
+                &access,
                 Some(&conversation),
             )
             .await?;
         let mut trace = Trace::start(
             self,
             twin,
-            (request, guest),
+            (request, marks),
             &analysis,
             &playbook,
             (progress, start),
@@ -147,11 +150,11 @@ impl Execution<'_> {
         let (mind, goal) = (self.mind, self.trace.goal.clone());
         self.judge(Subject::Goal(&goal))?;
         self.trace.read_playbook(self.playbook);
-        if self.trace.leaves_marks() && !self.trace.is_off_the_record {
+        if self.trace.is_remembered() && !self.trace.is_off_the_record {
             self.trace.feeling = mind.feel_with(&self.trace.twin.twin_id, &goal).await?;
         }
-        let context = self.trace.build_context().await?;
-        let mut outcome = match self.think(&context).await {
+        let (context, marks) = self.trace.build_context().await?;
+        let mut outcome = match self.think(&context, marks).await {
             Err(Stop::Model(error, calls)) => unanswered(&self.trace.engine, &error, &calls),
             outcome => outcome?,
         };
@@ -163,7 +166,7 @@ impl Execution<'_> {
         self.judge(Subject::Output(&outcome.output))?;
         self.trace.answered(&outcome);
         // Canary trials are judged by goals that ended one way or the other.
-        if self.trace.leaves_marks()
+        if self.trace.is_remembered()
             && matches!(outcome.status, GoalStatus::Completed | GoalStatus::Failed)
         {
             mind.inner.collective.goal_ended(outcome.is_completed());
@@ -194,9 +197,11 @@ impl Execution<'_> {
         refusal.map_or(Ok(()), |refusal| Err(Stop::Refused(Box::new(refusal))))
     }
 
-    /// Gives the goal to the planner, or to the language model if there is one.
-    async fn think(&mut self, context: &Told) -> Result<Outcome, Stop> {
+    /// Gives the goal to the planner, or to the language model if there is one. Only a model is shown the `context`,
+    /// which has these `marks`.
+    async fn think(&mut self, context: &Told, marks: Marks) -> Result<Outcome, Stop> {
         let has_files = !self.trace.attachments.is_empty();
+        self.trace.read(has_files.then_some(Mark::Attachment));
         // Models get times wrong, so a schedule that the planner is sure of is not left to them.
         let sets_time =
             |call: &pagi_planner::Call| [SET_REMINDER, SCHEDULE_GOAL].contains(&call.tool.as_str());
@@ -213,6 +218,7 @@ impl Execution<'_> {
             };
         };
         self.trace.orders_reply = self.analysis.orders(Intent::AnswerMessages);
+        self.trace.read(marks);
         match self.run_model(&model, context).await {
             // The planner reads no files.
             Err(Stop::Model(error, _)) if model.fall_back_to_planner && !has_files => {

@@ -24,7 +24,7 @@ impl Execution<'_> {
     pub(crate) async fn teach(&mut self, outcome: &Outcome) -> Result<Option<String>, TwinError> {
         let start = Instant::now();
         // No lesson is drawn from a goal that a stop order interrupted.
-        if !self.trace.leaves_marks() || self.mind.stopped(Some(&self.trace.twin.did)).is_some() {
+        if !self.trace.is_remembered() || self.mind.stopped(Some(&self.trace.twin.did)).is_some() {
             return Ok(None);
         }
         let lesson = self.lesson(outcome)?;

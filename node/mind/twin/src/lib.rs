@@ -22,6 +22,7 @@ mod halt;
 mod intents;
 mod judging;
 mod lesson;
+mod marks;
 mod mind;
 mod name_book;
 mod names;
@@ -46,7 +47,6 @@ pub mod vocabulary;
 
 pub use engines::Engine;
 pub use error::TwinError;
-pub use guest::Guest;
 pub use halt::{StopOrders, Stopped};
 pub use mind::{Mind, MindConfig, event_now};
 pub use name_book::NameError;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use cid::Cid;
-use pagi_api::{now_ms, tools::ToolInfo};
+use pagi_api::{callers::Provenance, now_ms, tools::ToolInfo};
 use pagi_identity::KeyStore;
 use pagi_memory::Memory;
 use pagi_messages::{Event, EventType, event::from_unix_ms};
@@ -42,6 +42,8 @@ pub struct MindConfig {
     pub files: PathBuf,
     /// What happens to calls that change something.
     pub permission: Mode,
+    /// The tools that are open to tasks of other nodes.
+    pub task_tools: BTreeSet<String>,
     /// The models that run here.
     pub models: Models,
 }
@@ -98,7 +100,8 @@ impl Mind {
         EthicsGate::new(config.ethics.clone())?;
         let (gate, patching) = (Mutex::new(None), tokio::sync::Mutex::new(()));
         let stop_orders = StopOrders::open(store.clone())?;
-        let permissions = Permissions::new(store.clone(), config.permission);
+        let task_tools = config.task_tools.clone();
+        let permissions = Permissions::new(store.clone(), config.permission, task_tools);
         let memory = Memory::new(store.clone(), config.models.clone());
         let planners = Planners::new(Embeddings::new(config.models.clone()));
         let usage = UsageMeter::new(store.clone());
@@ -155,6 +158,15 @@ impl Mind {
     #[must_use]
     pub fn memory(&self) -> &Memory {
         &self.inner.memory
+    }
+
+    /// The memory as a tool call with this provenance finds it and adds to it.
+    ///
+    /// # Errors
+    /// Store errors.
+    pub fn memory_for(&self, call: &Provenance) -> Result<Memory, TwinError> {
+        let scope = self.permissions().memories(call.caller.clone())?;
+        Ok(self.memory().within(scope, call.marks.clone()))
     }
 
     /// The keys of the twins.

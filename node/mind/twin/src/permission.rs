@@ -4,11 +4,13 @@ use std::time::Instant;
 
 use pagi_api::{
     approvals::{AnswerApproval, Approval, ApprovalState, Origin},
-    goal::{Progress, SPAN_TARGET},
+    callers::{CallerId, Mark, Marks, Provenance},
+    goal::{Progress, SPAN_TARGET, ToolReply},
     names::ChangeNames,
 };
-use pagi_permission::{Permission, Risk, Wanted, draft};
+use pagi_permission::{FORWARD_TASK, Permission, PermissionError, Risk, Wanted, draft};
 use pagi_policy::Verdict;
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::{
@@ -48,21 +50,24 @@ fn is_ordered_reply(trace: &Trace, call: &Approval) -> bool {
         && senders.all(|from| *from == call.parameters["to_did"])
 }
 
+/// Whether a call stands for passing a task on, rather than for a tool of the same name in a goal.
+fn is_forwarding(call: &Approval) -> bool {
+    call.tool == FORWARD_TASK && call.origin == Origin::Visitor && call.goal.is_empty()
+}
+
 impl Mind {
     fn draft_in_goal(&self, trace: &Trace, tool: &str, parameters: &Value) -> (Approval, Wanted) {
         let facts = self.inner.tools.facts(tool, parameters);
         let (call, wanted) = draft(&trace.twin.twin_id, tool, parameters, facts);
-        let after_outside_text = (trace.origin == Origin::Mcp
-            && self.permissions().client_has_read(tool))
-            || trace.read_outside_text;
         let lesson = trace.lesson_tools.get(&call.tool).cloned();
-        let after_outside_text = after_outside_text || lesson.is_some();
+        let after_outside_text = trace.read_outside_text || lesson.is_some();
         (
             Approval {
                 goal: trace.goal.clone(),
                 origin: trace.origin,
                 names: trace.name_questions.clone(),
                 lesson,
+                provenance: trace.provenance(),
                 after_outside_text,
                 ..call
             },
@@ -87,12 +92,58 @@ impl Mind {
         }
         // The user is not asked about a call that could not run.
         let tools = &self.inner.tools;
-        Ok(
-            match tools.check(&call.twin_id, &call.tool, &call.parameters) {
-                Ok(()) => Ok(Some(self.permissions().ask_user(call).await?)),
-                Err(failure) => Err(failure),
-            },
-        )
+        if !is_forwarding(&call)
+            && let Err(failure) = tools.check(&call.twin_id, &call.tool, &call.parameters)
+        {
+            return Ok(Err(failure));
+        }
+        match self.permissions().ask_user(call).await {
+            Err(full @ PermissionError::TooManyPending(_)) => Ok(Err(denied(full.to_string()))),
+            asked => Ok(Ok(Some(asked?))),
+        }
+    }
+
+    /// Decides whether a twin may pass a visitor's task on to another node, which would take it for the twin's own.
+    /// `parameters` are what the user is shown. Approving it calls no tool: the caller sends the task.
+    ///
+    /// # Errors
+    /// Store errors.
+    pub async fn request_forwarding(
+        &self,
+        twin_id: &str,
+        caller: CallerId,
+        parameters: &Value,
+    ) -> Result<Clearance, TwinError> {
+        let permissions = self.permissions();
+        let access = permissions.access(Origin::Visitor, Some(caller))?;
+        let (mut call, mut wanted) = draft(twin_id, FORWARD_TASK, parameters, None);
+        call.origin = Origin::Visitor;
+        call.provenance = Provenance::of(access.caller().cloned());
+        // The mode `auto` does not act on a visitor's words.
+        wanted.after_outside_text = true;
+        let named = access.names(FORWARD_TASK).then_some(true);
+        let decision = permissions.evaluate(permissions.tool_rule(&call)?.or(named), wanted);
+        self.enforce(call, decision).await
+    }
+
+    /// Records that an MCP client is shown the `result` of `tool`, which may quote marked notes.
+    pub fn show_client(&self, tool: &str, result: &Value) {
+        if self.inner.tools.replies_in_words(tool) {
+            let marks = self.marks_of_result(tool, Some(result));
+            self.permissions().show_client(&marks);
+        }
+    }
+
+    /// The marks of what a call of `tool` returned.
+    fn marks_of_result(&self, tool: &str, result: Option<&Value>) -> Marks {
+        let Some(facts) = self.inner.tools.facts(tool, &Value::Null) else {
+            return Marks::new();
+        };
+        if facts.returns_outside_text {
+            return [Mark::Tool { name: facts.tool }].into();
+        }
+        let reply = result.and_then(|result| ToolReply::deserialize(result).ok());
+        reply.map(|reply| reply.marks).unwrap_or_default()
     }
 
     /// Records the user's decision on a call, and runs the call if it is approved.
@@ -122,8 +173,15 @@ impl Mind {
         if call.state != ApprovalState::Begun {
             return Ok(call);
         }
-        let outcome = tools.call(&call.twin_id, &call.tool, call.parameters.clone());
+        if is_forwarding(&call) {
+            return Ok(permissions.finish(call, Ok(Value::Null)).await?);
+        }
+        let (parameters, provenance) = (call.parameters.clone(), call.provenance.clone());
+        let outcome = tools.call_with(&call.twin_id, &call.tool, parameters, provenance);
         let outcome = outcome.await.map_err(|failure| failure.to_string());
+        if let (Origin::Mcp, Ok(result)) = (call.origin, &outcome) {
+            self.show_client(&call.tool, result);
+        }
         Ok(permissions.finish(call, outcome).await?)
     }
 
@@ -161,16 +219,21 @@ impl Mind {
         if let Some(stop) = self.stopped(Some(&trace.twin.did)) {
             return Ok(Err(denied(stop.to_string())));
         }
-        if !trace.may_call(tool) {
-            return Ok(Err(denied(format!(
-                "`{tool}` is not open to goals of other nodes, of visitors or of schedules"
-            ))));
-        }
         let (call, mut wanted) = self.draft_in_goal(trace, tool, parameters);
+        let acts = matches!(wanted.risk, Risk::Acts | Risk::Publishes | Risk::RunsCode);
+        if !trace.may_call(&call.tool, acts) {
+            return Ok(Err(denied(trace.access.denial(&call.tool))));
+        }
         let rule = self.permissions().tool_rule(&call)?;
-        // What other nodes may call is set in `[work] tools`.
-        let rule = rule.or(trace.guest.as_ref().map(|_| true));
-        if matches!(trace.origin, Origin::User | Origin::Schedule) && wanted.risk != Risk::Reads {
+        // Another node cannot wait for approval, so opening a tool to it is the yes.
+        let rule = rule.or((trace.origin == Origin::Peer).then_some(true));
+        let words_count = match trace.origin {
+            Origin::User | Origin::Schedule => wanted.risk != Risk::Reads,
+            // Such a tool is open to a visitor only by name.
+            Origin::Visitor => matches!(wanted.risk, Risk::Queries | Risk::Browses),
+            Origin::Peer | Origin::Mcp => false,
+        };
+        if words_count {
             // The planner takes every argument from the user's words; a model may make one up.
             wanted.is_named =
                 trace.planned_call.is_some() || self.tells_all(trace, parameters, wanted)?;
@@ -194,13 +257,26 @@ impl Mind {
         // A visitor's words are outside text, so that neither the mode `auto` nor "remember" acts on them.
         wanted.after_outside_text |= trace.origin == Origin::Visitor;
         // Not even the mode `auto` acts on words of which the planner does not know each one.
-        let is_guess =
-            trace.planned_call == Some(false) && wanted.risk == Risk::Acts && trace.guest.is_none();
+        let is_guess = trace.planned_call == Some(false)
+            && wanted.risk == Risk::Acts
+            && trace.origin != Origin::Peer;
         let decision = match is_guess {
             true => self.permissions().evaluate_guess(&call, wanted)?,
             false => self.permissions().evaluate(rule, wanted),
         };
         self.enforce(call, decision).await
+    }
+
+    /// Where the parameters of a call came from. Words of the goal itself get no marks from what it has read.
+    async fn provenance_of_call(&self, trace: &Trace, parameters: &Value) -> Provenance {
+        let (twin_id, mut provenance) = (&trace.twin.twin_id, trace.provenance());
+        if provenance.marks != trace.goal_marks
+            && (trace.planned_call == Some(true)
+                || self.tells_all(twin_id, &trace.goal, parameters).await)
+        {
+            provenance.marks.clone_from(&trace.goal_marks);
+        }
+        provenance
     }
 
     /// A tool name that a model made up could contain the user's words, so only real names are traced.
@@ -237,16 +313,20 @@ impl Mind {
         }
         let result = match self.clearance(trace, tool, &parameters).await? {
             Ok(None) => {
-                self.inner
-                    .tools
-                    .call(&trace.twin.twin_id, tool, parameters.clone())
-                    .await
+                let provenance = self.provenance_of_call(trace, &parameters).await;
+                let (tools, twin_id) = (&self.inner.tools, &trace.twin.twin_id);
+                let result = tools
+                    .call_with(twin_id, tool, parameters.clone(), provenance)
+                    .await;
+                trace.read(self.marks_of_result(tool, result.as_ref().ok()));
+                result
             }
             Ok(Some(approval)) => {
                 trace.awaited = Some(approval.id);
                 let answered = self.attend(trace, &approval).await;
                 trace.awaited = None;
                 if let Some(result) = answered {
+                    trace.read(self.marks_of_result(tool, result.as_ref().ok()));
                     // The call was already logged when the approval was decided.
                     trace.tool_step(tool, parameters, &result, start);
                     return Ok(result);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use cid::Cid;
-use pagi_api::tools::ToolInfo;
+use pagi_api::{callers::Provenance, tools::ToolInfo};
 use pagi_macros::dyn_async;
 use pagi_messages::{Did, Verified};
 pub use pagi_permission::{CallFacts, Risk};
@@ -17,8 +17,6 @@ pub use pagi_planner::SCHEDULE_GOAL;
 pub const SET_REMINDER: &str = "set_reminder";
 /// The tool that lists the reminders.
 pub const LIST_REMINDERS: &str = "list_reminders";
-/// The tool that cancels a reminder.
-pub const CANCEL_REMINDER: &str = "cancel_reminder";
 /// The tool that searches the twin's notes.
 pub const RECALL: &str = "recall";
 /// The tool that keeps a note.
@@ -55,6 +53,21 @@ pub trait Tools: Send + Sync {
         twin_id: &str,
         name: &str,
         parameters: Value,
+    ) -> Result<Value, CallFailure> {
+        self.call_with(twin_id, name, parameters, Provenance::default())
+            .await
+    }
+
+    /// As [`Tools::call`], for a call whose parameters may come from somebody other than the owner.
+    ///
+    /// # Errors
+    /// As [`Tools::call`].
+    async fn call_with(
+        &self,
+        twin_id: &str,
+        name: &str,
+        parameters: Value,
+        provenance: Provenance,
     ) -> Result<Value, CallFailure>;
 
     /// Checks the grant and the schema without calling.

@@ -5,6 +5,7 @@ use pagi_api::{
     goal::{GoalRequest, GoalStatus},
     schedules::{NewSchedule, RunStatus},
 };
+use pagi_permission::PermissionError;
 use pagi_planner::in_words;
 
 use crate::{Mind, TwinError, executive::Ended};
@@ -28,10 +29,12 @@ impl Mind {
     ) -> (RunStatus, String) {
         let request = GoalRequest {
             origin: Origin::Schedule,
+            caller: spec.provenance.caller.clone(),
             budget: Some(spec.budget),
             ..GoalRequest::new(&spec.goal)
         };
-        let (done, is_quiet) = match self.reach(&spec.twin_id, request, None, None).await {
+        let marks = spec.provenance.marks.clone();
+        let (done, is_quiet) = match self.reach(&spec.twin_id, request, marks, None).await {
             Ok(Ended {
                 interaction,
                 is_quiet,
@@ -57,7 +60,16 @@ impl Mind {
     pub fn answered(&self, approvals: &[u64], max_chars: usize) -> Option<(RunStatus, String)> {
         let (mut status, mut lines) = (RunStatus::Completed, Vec::new());
         for id in approvals {
-            let call = self.permissions().approval(*id).ok()?;
+            let call = match self.permissions().approval(*id) {
+                Err(PermissionError::NoApproval(_)) => {
+                    status = RunStatus::Failed;
+                    lines.push(format!(
+                        "call {id} is no longer stored; `pagi audit` shows if it ran"
+                    ));
+                    continue;
+                }
+                call => call.ok()?,
+            };
             let result = in_words(&call.result).unwrap_or_else(|| call.result.to_string());
             let result = match result.char_indices().nth(max_chars) {
                 Some((end, _)) => {

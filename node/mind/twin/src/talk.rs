@@ -13,6 +13,7 @@ use crate::{
     context::advice,
     conversation::{date_line, time_zone, unfounded_claim},
     execution::Execution,
+    marks,
     outcome::{Outcome, Stop},
     speech::Held,
 };
@@ -31,14 +32,14 @@ const MAX_ROLE_BYTES: usize = 300;
 
 impl Execution<'_> {
     /// The last questions of the user with their answers, as messages.
-    fn lately(&self) -> Result<Vec<Value>, TwinError> {
-        if !self.trace.leaves_marks() {
+    fn lately(&mut self) -> Result<Vec<Value>, TwinError> {
+        if !self.trace.is_remembered() {
             return Ok(Vec::new());
         }
-        let entries = self
-            .mind
+        let mut entries = self
             .memory()
             .history(&self.trace.twin.twin_id, 2 * EXCHANGES + 1)?;
+        marks::drop_inherited(&mut entries);
         let exchanges = entries.array_windows().filter(|[asked, answer]| {
             let is_short = asked.content.len() + answer.content.len() <= MAX_EXCHANGE_BYTES;
             asked.kind == MemoryKind::Goal && answer.role == Role::Assistant && is_short
@@ -46,6 +47,7 @@ impl Execution<'_> {
         let messages =
             exchanges.flat_map(|[asked, answer]| [("user", asked), ("assistant", answer)]);
         Ok(messages
+            .inspect(|(_, entry)| self.trace.read(marks::of_entry(entry)))
             .map(|(role, entry)| json!({"role": role, "content": entry.content}))
             .collect())
     }
@@ -61,7 +63,7 @@ impl Execution<'_> {
             "You are {}, a helpful assistant who knows a lot. Answer in one or two short sentences.",
             said("name").unwrap_or("pagi")
         );
-        let is_own = trace.leaves_marks();
+        let is_own = trace.is_remembered() && trace.access.caller().is_none();
         if let Some(role) = said("role").or(said("note").filter(|_| is_own)) {
             system.push_str(&format!("\nYour role: {role}"));
         }

@@ -3,10 +3,11 @@
 use pagi_api::goal::{
     BuildContext, BuiltContext, InferRequest, InferResponse, Plan, PlanRequest, SuggestedCall,
 };
-use pagi_api::tools::ToolInfo;
+use pagi_api::{callers::Marks, tools::ToolInfo};
 use pagi_inference::{ChatModel, ModelError, Question, attachments};
 use pagi_memory::lexical::{Bm25, term_set};
 use pagi_messages::EventType;
+use pagi_permission::Access;
 use pagi_planner::{Understanding, add_own_did};
 use pagi_playbook::Playbook;
 use pagi_policy::Subject;
@@ -18,8 +19,8 @@ use crate::{
     context::{self, Material, Told},
     conversation::{date_line, opening, time_zone, who},
     error::TwinError,
-    guest::Guest,
     intents::Intent,
+    marks,
     mind::{Mind, event_now},
     twins::{check_goal, elapsed_ms},
 };
@@ -48,23 +49,30 @@ impl Mind {
         request: BuildContext,
         emotional: bool,
     ) -> Result<BuiltContext, TwinError> {
-        let (built, _) = self.context_for(request, emotional, None, false).await?;
+        let owner = Access::default();
+        let (built, ..) = self.context_for(request, emotional, &owner, false).await?;
         Ok(built)
     }
 
-    /// As [`Mind::build_context`]. A `guest` sees neither memories nor mood, and a model
-    /// receives the goal and the tools separately.
+    /// As [`Mind::build_context`]. Only the owner sees the mood, and a model receives the goal and the tools
+    /// separately. Also returns the marks of the outside text in the context.
     pub(crate) async fn context_for(
         &self,
         request: BuildContext,
         emotional: bool,
-        guest: Option<&Guest>,
+        access: &Access,
         for_model: bool,
-    ) -> Result<(BuiltContext, Told), TwinError> {
+    ) -> Result<(BuiltContext, Told, Marks), TwinError> {
         self.require(&request.twin_id)?;
         check_goal(&request.goal)?;
-        let (built, told) = self
-            .assemble(&request.twin_id, &request.goal, emotional, guest, for_model)
+        let (built, told, marks) = self
+            .assemble(
+                &request.twin_id,
+                &request.goal,
+                emotional,
+                access,
+                for_model,
+            )
             .await?;
         let event = event_now(
             EventType::ContextBuilt,
@@ -73,7 +81,7 @@ impl Mind {
         )
         .about_twin(&request.twin_id);
         self.store().append_event(event).await?;
-        Ok((built, told))
+        Ok((built, told, marks))
     }
 
     pub(crate) async fn assemble(
@@ -81,21 +89,18 @@ impl Mind {
         twin_id: &str,
         goal: &str,
         emotional: bool,
-        guest: Option<&Guest>,
+        access: &Access,
         for_model: bool,
-    ) -> Result<(BuiltContext, Told), TwinError> {
+    ) -> Result<(BuiltContext, Told, Marks), TwinError> {
         let adopted = self.inner.collective.playbook();
         let playbook = Playbook::from_document(adopted.state.settings()).unwrap_or_default();
         let founding = adopted.state.founding();
         let founding = Playbook::from_document(founding).unwrap_or_default();
         let mut tools = self.catalog(twin_id).await;
-        let mut memories = match guest {
-            None => self.memory().context(twin_id, goal).await?,
-            Some(guest) => {
-                tools.retain(|tool| guest.tools.contains(&tool.name));
-                Vec::new()
-            }
-        };
+        tools.retain(|tool| access.may_call(&tool.name, !tool.read_only));
+        let is_owner = access.caller().is_none();
+        let memory = self.memory().within(access.memories(), Marks::new());
+        let mut memories = memory.context(twin_id, goal).await?;
         // The running goal was just added to memory; it is not prior knowledge.
         let newest = memories.last();
         if newest.is_some_and(|entry| entry.role == Role::User && entry.content == goal) {
@@ -105,11 +110,19 @@ impl Mind {
         let situation = match for_model {
             true => String::new(),
             false => {
-                who(&self.require(twin_id)?.state, guest.is_none())
+                who(&self.require(twin_id)?.state, is_owner)
                     + &date_line(&jiff::ZonedDateTime::now(), time_zone().as_deref())
             }
         };
-        Ok(context::build(Material {
+        let mut cases = known_cases(&adopted.state);
+        if for_model {
+            marks::drop_inherited(&mut memories);
+            marks::without_outside_text(&mut cases, goal, &tools);
+        }
+        let twins = self.store().list_twins()?;
+        let own = twins.iter().filter_map(|twin| twin.did.parse().ok());
+        let mut marked = marks::by_reference(&memories, &adopted.state, &own.collect());
+        let (built, told) = context::build(Material {
             situation: &situation,
             twin_id,
             goal,
@@ -117,15 +130,19 @@ impl Mind {
             founding: &founding,
             tools: &tools,
             memories,
-            cases: &known_cases(&adopted.state),
+            cases: &cases,
             bullets: adopted
                 .state
                 .bullets()
                 .map(|(bullet, _)| (bullet.id.clone(), bullet.text.clone()))
                 .collect(),
-            emotion: (emotional && guest.is_none()).then_some(&emotion),
+            emotion: (emotional && is_owner).then_some(&emotion),
             for_model,
-        }))
+        });
+        let shown = built.sources.iter().filter(|part| part.layer != "system");
+        let marks = shown.filter_map(|part| marked.remove(&part.reference));
+        let marks = marks.flatten().collect();
+        Ok((built, told, marks))
     }
 
     /// Plans a goal without running it.
@@ -143,7 +160,8 @@ impl Mind {
         }
         let adopted = self.inner.collective.playbook();
         let asked = (twin_id.unwrap_or_default(), request.goal.as_str());
-        let analysis = self.analyse(asked, &adopted.state, |_| true, None).await?;
+        let owner = Access::default();
+        let analysis = self.analyse(asked, &adopted.state, &owner, None).await?;
         let mut plan = analysis.plan(&request.goal);
         // A plan holds only calls of tools that would be made; a question to the user is among what is missing.
         let is_sure = matches!(analysis.understanding, Some(Understanding::Sure(_)));

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use pagi_api::{
     approvals::{Approval, Origin},
+    callers::{Marks, Provenance},
     goal::{
         Attachment, BuildContext, GoalRequest, GoalStatus, Interaction, Plan, Progress,
         ProgressSink, Source, Step, StepKind, StepStatus,
@@ -14,8 +15,8 @@ use pagi_api::{
 };
 use pagi_inference::{ModelError, Turn};
 use pagi_memory::with_entry;
-use pagi_messages::{Event, EventType};
-use pagi_permission::private::shown;
+use pagi_messages::EventType;
+use pagi_permission::{Access, private::shown};
 use pagi_planner::{Planner, in_words};
 use pagi_policy::Refusal;
 use pagi_store::{AuditRecord, Batch, MemoryKind, Role, TwinRecord};
@@ -26,7 +27,6 @@ use crate::{
     context::Told,
     emotion::Feeling,
     error::TwinError,
-    guest::{Guest, may_call},
     intents::Intent,
     mind::{Mind, event_now},
     outcome::Outcome,
@@ -65,8 +65,8 @@ pub(crate) struct Trace {
     pub(crate) attachments: Vec<Attachment>,
     /// The engine for this goal, even if the node's setting changes meanwhile.
     pub(crate) thinker: Engine,
-    /// For whom it runs, if not for the node's user.
-    pub(crate) guest: Option<Guest>,
+    /// For whom it runs, and with which tools and memories.
+    pub(crate) access: Access,
     pub(crate) origin: Origin,
     /// The watcher answers approvals.
     pub(crate) attended: bool,
@@ -85,7 +85,11 @@ pub(crate) struct Trace {
     pub(crate) is_off_the_record: bool,
     playbook: String,
     steps: Vec<Step>,
-    /// A model was shown a result that others may have written.
+    /// The marks of the goal's own text.
+    pub(crate) goal_marks: Marks,
+    /// The marks of all that the goal has read so far.
+    pub(crate) marks: Marks,
+    /// The goal's own text, or what a model was shown, has marks.
     pub(crate) read_outside_text: bool,
     /// The feeling that the user shows in the goal.
     pub(crate) feeling: Option<Feeling>,
@@ -107,11 +111,12 @@ pub(crate) struct Trace {
 }
 
 impl Trace {
-    /// Logs the goal and adds it to memory, in one transaction. A guest's goal is not added to memory.
+    /// Logs the goal and adds it to memory, in one transaction. A goal of another node, a visitor or a schedule
+    /// is not added to memory.
     pub(crate) async fn start(
         mind: &Mind,
         twin: TwinRecord,
-        (request, guest): (GoalRequest, Option<Guest>),
+        (request, marks): (GoalRequest, Marks),
         analysis: &Analysis,
         playbook: &Adopted,
         (progress, start): (Option<ProgressSink>, Instant),
@@ -122,27 +127,25 @@ impl Trace {
             attended,
             budget,
             attachments,
-            conversation: _,
+            ..
         } = request;
         let unkept = analysis.may_be(Intent::OffTheRecord);
         let shown = if unkept { NOT_KEPT } else { &goal };
-        let about = |event: Event| Batch::new().event(event.about_twin(&twin.twin_id));
-        let kind = EventType::GoalReceived;
-        let batch = match &guest {
-            None => {
-                let batch = about(event_now(kind, "executive", json!({"goal": shown})));
-                if unkept || matches!(origin, Origin::Schedule | Origin::Visitor) {
-                    batch
-                } else {
-                    with_entry(batch, MemoryKind::Goal, &twin.twin_id, Role::User, &goal)
-                }
-            }
-            Some(guest) => about(event_now(
-                kind,
-                "work",
-                json!({"goal": shown, "asked_by": guest.node}),
-            )),
+        let (caller, mut payload) = (analysis.access.caller(), json!({"goal": shown}));
+        if let Some(caller) = caller {
+            payload["asked_by"] = json!(caller.name());
+        }
+        let source = match origin {
+            Origin::Peer => "work",
+            _ => "executive",
         };
+        let event = event_now(EventType::GoalReceived, source, payload);
+        let mut batch = Batch::new().event(event.about_twin(&twin.twin_id));
+        if !unkept && matches!(origin, Origin::User | Origin::Mcp) {
+            let (caller, marks) = (caller.cloned(), marks.clone());
+            let kind = (MemoryKind::Goal, Provenance { caller, marks });
+            batch = with_entry(batch, kind, &twin.twin_id, Role::User, &goal);
+        }
         mind.store().write(batch).await?;
         let thinker = mind.engine();
         Ok(Self {
@@ -154,14 +157,16 @@ impl Trace {
             attended,
             twin,
             goal,
-            guest,
+            access: analysis.access.clone(),
             progress,
             engine: thinker.name().to_owned(),
             thinker,
             attachments,
             made: Vec::new(),
             go: 0,
-            read_outside_text: false,
+            read_outside_text: !marks.is_empty(),
+            goal_marks: marks.clone(),
+            marks,
             is_off_the_record: unkept,
             playbook: playbook.head.to_string(),
             steps: Vec::new(),
@@ -177,14 +182,13 @@ impl Trace {
         })
     }
 
-    /// Whether the goal may cause a call of `tool`; the twin's grants are another matter.
-    pub(crate) fn may_call(&self, tool: &str) -> bool {
-        may_call(self.origin, self.guest.as_ref(), tool)
-            && !(self.is_off_the_record && tool == REMEMBER)
+    /// Whether the goal may cause a call of `tool`, as [`Access::may_call`] says.
+    pub(crate) fn may_call(&self, tool: &str, acts: bool) -> bool {
+        self.access.may_call(tool, acts) && !(self.is_off_the_record && tool == REMEMBER)
     }
 
     /// Whether it may leave memories, a mood, lessons and schedules behind.
-    pub(crate) fn leaves_marks(&self) -> bool {
+    pub(crate) fn is_remembered(&self) -> bool {
         matches!(self.origin, Origin::User | Origin::Mcp)
     }
 
@@ -290,17 +294,16 @@ impl Trace {
         self.step(StepKind::Playbook, &head, StepStatus::Ok, &detail, start);
     }
 
-    pub(crate) async fn build_context(&mut self) -> Result<Told, TwinError> {
+    pub(crate) async fn build_context(&mut self) -> Result<(Told, Marks), TwinError> {
         let start = Instant::now();
         let request = BuildContext {
             twin_id: self.twin.twin_id.clone(),
             goal: self.goal.clone(),
         };
-        let guest = self.guest.as_ref();
         let for_model = matches!(self.thinker, Engine::Model(_));
-        let (built, told) = self
+        let (built, told, marks) = self
             .mind
-            .context_for(request, true, guest, for_model)
+            .context_for(request, true, &self.access, for_model)
             .await?;
         let detail = format!(
             "about {} of {} tokens from {} sources{}",
@@ -315,7 +318,7 @@ impl Trace {
         );
         let mood = built.mood.clone().unwrap_or_default();
         self.step(StepKind::Context, &mood, StepStatus::Ok, &detail, start);
-        Ok(told)
+        Ok((told, marks))
     }
 
     pub(crate) async fn planned(&mut self, plan: &Plan, start: Instant) -> Result<(), TwinError> {
@@ -372,8 +375,8 @@ impl Trace {
         .about(tool);
         let mut audited = json!({"parameters": shown(tool, &parameters),
             "error": result.as_ref().err().map(|failure| &failure.message)});
-        if let Some(guest) = &self.guest {
-            audited["asked_by"] = json!(guest.node);
+        if let Some(caller) = self.access.caller() {
+            audited["asked_by"] = json!(caller.name());
         }
         let audit = AuditRecord::new(now_text(), twin_id, "tool_call", verdict)
             .about(tool)
@@ -517,7 +520,7 @@ impl Trace {
         })
     }
 
-    /// Ends a goal. The answer is remembered, unless it is a guest's or only says why there is none.
+    /// Ends a goal. If the goal is remembered and has not failed, its answer is stored with its provenance.
     pub(crate) async fn finish(
         self,
         outcome: Outcome,
@@ -528,7 +531,7 @@ impl Trace {
         if matches!(status, GoalStatus::Failed | GoalStatus::Refused) {
             tracing::Span::current().record("otel.status_code", "error");
         }
-        if self.leaves_marks() && !self.is_off_the_record && status != GoalStatus::Failed {
+        if self.is_remembered() && !self.is_off_the_record && status != GoalStatus::Failed {
             let repeats_note = |source: &Source| match source {
                 Source::Tool { name } => name == REMEMBER,
                 source => matches!(source, Source::Note { .. }),
@@ -541,12 +544,17 @@ impl Trace {
             };
             let batch = with_entry(
                 Batch::new(),
-                kind,
+                (kind, self.provenance()),
                 &twin_id,
                 Role::Assistant,
                 &outcome.output,
             );
             self.mind.store().write(batch).await?;
+        }
+        if self.origin == Origin::Mcp {
+            self.mind
+                .permissions()
+                .show_client(&(&self.marks - &self.goal_marks));
         }
         let question = outcome.question.as_ref();
         let interaction = Interaction {

@@ -6,6 +6,7 @@ use pagi_api::{
     goal::{self, PlannedStep},
     tools::ToolInfo,
 };
+use pagi_permission::Access;
 use pagi_planner::{Call, Context, Decline, Planner, Reply, Role, Step, Tool, Understanding};
 use pagi_playbook::{Case, State};
 
@@ -22,6 +23,8 @@ use crate::{
 pub(crate) struct Analysis {
     pub(crate) planner: Arc<Planner>,
     pub(crate) circumstances: Circumstances,
+    /// The tools and memories that the goal gets.
+    pub(crate) access: Access,
     /// The tools that the goal may call.
     pub(crate) tools: Vec<ToolInfo>,
     /// The twin's tools that the user has not allowed yet.
@@ -86,9 +89,7 @@ impl Analysis {
                 "`{tool}` may do it, but this twin may not call it yet: `pagi tool allow {tool}{}` lets it",
                 self.twin_option
             ),
-            Decline::Unavailable(tool) => {
-                format!("it takes `{tool}`, which is not open to this caller (`[work] tools` in config.toml opens a tool to other nodes)")
-            }
+            Decline::Unavailable(tool) => self.access.denial(tool),
             Decline::Language => "I do not understand this language. Say it in English, or get the multilingual \
                 model (`pagi model list`)"
                 .to_owned(),
@@ -163,19 +164,20 @@ impl Mind {
         Ok((self.inner.planners.get(tools).await?, names))
     }
 
-    /// Reads `goal` for a twin that may call those of its tools that pass `may_call`. In a `conversation` it may
+    /// Reads `goal` for a twin that may call those of its tools that `access` opens. In a `conversation` it may
     /// answer the open question.
     pub(crate) async fn analyse(
         &self,
         (twin_id, goal): (&str, &str),
         playbook: &State,
-        may_call: impl Fn(&str) -> bool,
+        access: &Access,
         conversation: Option<&Conversation>,
     ) -> Result<Analysis, TwinError> {
         let all = self.catalog(twin_id).await;
         let (planner, withheld) = self.planner(twin_id, &all).await?;
-        let (tools, closed): (Vec<_>, Vec<_>) =
-            all.into_iter().partition(|tool| may_call(&tool.name));
+        let (tools, closed): (Vec<_>, Vec<_>) = all
+            .into_iter()
+            .partition(|tool| access.may_call(&tool.name, !tool.read_only));
         let cases = similar_cases(playbook, goal);
         let circumstances = Circumstances {
             unavailable: closed
@@ -236,6 +238,7 @@ impl Mind {
             false => String::new(),
         };
         Ok(Analysis {
+            access: access.clone(),
             twin_option,
             planner,
             circumstances,

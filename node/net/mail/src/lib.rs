@@ -21,6 +21,4 @@ pub use error::MailError;
 pub use mail::Mail;
 pub use mailbox_client::MailboxClient;
 pub use mailbox_server::MailboxServer;
-pub use messaging::{
-    Carrier, MAX_PACKED_BYTES, MOST_MESSAGES, ReceiveError, Taken, recipients, serves_research,
-};
+pub use messaging::{Carrier, MAX_PACKED_BYTES, MOST_MESSAGES, ReceiveError, Taken, recipients};

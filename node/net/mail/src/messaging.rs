@@ -39,10 +39,7 @@ use uuid::Uuid;
 use self::{outbox::Tried, parties::Address, replies::MAX_WAIT_S};
 use crate::{Mail, MailError, ports::Freshness};
 
-pub use self::{
-    answers::serves_research,
-    receive::{Carrier, Taken, recipients},
-};
+pub use self::receive::{Carrier, Taken, recipients};
 pub(crate) use self::{letters::shown, rotation::current_did, throttle::Throttle};
 
 /// Longest packed message, bytes.

@@ -28,7 +28,7 @@ pub trait Twins: Send + Sync {
     /// The lock that is held from reading a twin's record to writing it back.
     fn record_lock(&self) -> &tokio::sync::Mutex<()>;
 
-    /// Runs `question` as a goal of the guest `asker`, with the tools that [`crate::serves_research`] allows.
+    /// Runs `question` as a goal of the contact `asker`, with the tools that are open to it.
     /// Dropping the future ends the goal.
     ///
     /// # Errors

@@ -346,6 +346,7 @@ fn prepare_memory(entry: MemoryEntry) -> Result<PreparedOp, StoreError> {
         content: entry.content.clone(),
         ts: entry.ts.clone(),
         kind: entry.kind,
+        provenance: entry.provenance.clone(),
     };
     let bytes = MEMORY.json(&stored)?;
     Ok(PreparedOp::Memory { entry, bytes })
@@ -378,6 +379,8 @@ pub(crate) struct StoredMemory {
     pub(crate) ts: String,
     #[serde(default)]
     pub(crate) kind: MemoryKind,
+    #[serde(flatten)]
+    pub(crate) provenance: pagi_api::callers::Provenance,
 }
 
 /// An artifact's status and the reason for it.

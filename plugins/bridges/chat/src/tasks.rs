@@ -9,6 +9,7 @@ use futures::StreamExt;
 use pagi_api::{
     LoggedEvent, Problem,
     approvals::{ApprovalState, Approvals},
+    callers::CallerId,
     goal::GoalRequest,
     now_ms,
     schedules::Run,
@@ -273,9 +274,10 @@ impl Link {
         Ok(vec![text])
     }
 
-    /// Runs a goal as `pagi ask` does in a terminal: it waits for each approval and then goes on.
+    /// Runs a goal with the tools and memories of its person. It waits for each approval and then goes on.
     async fn reach(&self, request: &Request, goal: &str, twin: &str) -> Result<String, NodeError> {
         let body = GoalRequest {
+            caller: Some(CallerId::Chat(request.person.clone())),
             attended: true,
             conversation: Some(request.conversation()),
             ..GoalRequest::new(goal)

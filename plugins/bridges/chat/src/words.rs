@@ -135,6 +135,8 @@ pub fn approval(call: &Approval) -> (String, bool) {
         Origin::Mcp => "an MCP client",
         _ => "somebody who may not approve",
     };
+    let caller = call.provenance.caller.as_ref();
+    let from = caller.map_or_else(|| from.to_owned(), |caller| exactly(caller.to_string()));
     let goal: String = call.goal.chars().take(300).collect();
     lines.push(format!("For a goal of {from}: {}", exactly(goal)));
     lines.extend(call.names.iter().map(|question| exactly(&*question.text)));

@@ -460,15 +460,12 @@ impl Gateway {
     pub async fn execute(
         &self,
         name: &str,
-        twin_id: Option<&str>,
+        caller: &Caller,
         parameters: Value,
     ) -> Result<Value, ToolError> {
-        let parameters = self.admit(name, twin_id, parameters)?;
-        let caller = Caller {
-            twin_id: twin_id.map(str::to_owned),
-        };
+        let parameters = self.admit(name, caller.twin_id.as_deref(), parameters)?;
         self.host
-            .execute_granted(real_name(name), &caller, parameters)
+            .execute_granted(real_name(name), caller, parameters)
             .await
     }
 

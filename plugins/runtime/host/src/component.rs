@@ -265,7 +265,12 @@ impl Runner for ComponentPlugin {
         parameters: &Value,
     ) -> Result<Vec<u8>, ToolError> {
         let mut warm = self.warm.lock().await;
-        let mut instance = match warm.take().filter(|instance| instance.caller == *caller) {
+        // An instance can keep what it was given, so it serves one twin and one of its callers.
+        let serves = |instance: &Instance| {
+            instance.caller.twin_id == caller.twin_id
+                && instance.caller.provenance.caller == caller.provenance.caller
+        };
+        let mut instance = match warm.take().filter(serves) {
             Some(instance) => instance,
             None => self.instantiate(caller).await.map_err(bad)?,
         };

@@ -145,6 +145,8 @@ pub enum ToolSource {
 pub struct Caller {
     /// The twin; `None` stands for the operator of the node.
     pub twin_id: Option<String>,
+    /// Where the parameters came from. A tool that stores a text stores this with it.
+    pub provenance: pagi_api::callers::Provenance,
 }
 
 impl Caller {
@@ -152,6 +154,7 @@ impl Caller {
     pub fn twin(id: impl Into<String>) -> Self {
         Self {
             twin_id: Some(id.into()),
+            ..Self::default()
         }
     }
 }

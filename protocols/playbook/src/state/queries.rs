@@ -142,6 +142,24 @@ impl State {
         self.tallies.get(target).copied().unwrap_or_default()
     }
 
+    /// Whether this case or bullet is part of the genesis, or one of `authors` brought it.
+    #[must_use]
+    pub fn is_founded_or_by(&self, id: &str, authors: &BTreeSet<Did>) -> bool {
+        let bearers = self.bearers.get(id).into_iter().flatten();
+        let mut artifacts = bearers.filter_map(|cid| self.applied.get(cid));
+        self.founded.contains(id) || artifacts.any(|one| authors.contains(&one.author))
+    }
+
+    /// The authors of the changes in force to the top-level setting `key`, or to a part of it.
+    pub fn setting_authors(&self, key: &str) -> impl Iterator<Item = &Did> {
+        self.writes
+            .values()
+            .filter(move |(cid, setting)| {
+                setting.path.first().is_none_or(|first| first == key) && !self.is_reverted(cid)
+            })
+            .filter_map(|(cid, _)| Some(&self.applied.get(cid)?.author))
+    }
+
     /// Whether every artifact that brought this case or bullet is reverted.
     #[must_use]
     pub fn is_withdrawn(&self, id: &str) -> bool {

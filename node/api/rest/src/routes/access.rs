@@ -24,7 +24,7 @@ pub(super) fn routes() -> Vec<Route> {
             .takes::<Grant>(r#"{"name":"anna","rights":["read","ask"],"twin_id":"TWIN_ID"}"#)
             .gives::<NewToken>(),
         Route::get("/tokens", tokens).about(TAG, "List the tokens, without their secrets").gives::<Vec<Holder>>(),
-        Route::delete("/tokens/{name}", revoke).about(TAG, "Revoke a token, and end its streams and logins").gives::<Holder>(),
+        Route::delete("/tokens/{name}", revoke).about(TAG, "Revoke a token, and end its streams, logins and pending calls").gives::<Holder>(),
         Route::post("/phones", pair)
             .about(TAG, "Begin to pair a phone")
             .detail("Opens the TLS listener for phones, where `POST /ui/session` trades the code for a token.")
@@ -39,7 +39,8 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
-async fn check(api: &Api, grant: &Grant) -> Result<(), Failure> {
+/// Checks a new grant, and clears its name.
+async fn prepare(api: &Api, grant: &Grant) -> Result<(), Failure> {
     let invalid = |why| Err(ApiError::invalid(why).into());
     let is_plain = |c: char| c.is_alphanumeric() || "-_".contains(c);
     if !(1..=64).contains(&grant.name.chars().count()) || !grant.name.chars().all(is_plain) {
@@ -56,7 +57,9 @@ async fn check(api: &Api, grant: &Grant) -> Result<(), Failure> {
         }
         api.node.twin(twin_id).await?;
     }
-    api.holders.require_free(&grant.name)
+    api.holders.require_free(&grant.name)?;
+    // A crash during a revocation may have left something under this name.
+    Ok(api.forget_token(&grant.name).await?)
 }
 
 async fn whoami(Extension(caller): Extension<Caller>) -> Json<Grant> {
@@ -67,7 +70,7 @@ async fn create(
     State(api): State<Api>,
     JsonObject(grant): JsonObject<Grant>,
 ) -> Result<Json<NewToken>, Failure> {
-    check(&api, &grant).await?;
+    prepare(&api, &grant).await?;
     let token = api.holders.add(grant, None).await?.expose().to_owned();
     Ok(Json(NewToken { token }))
 }
@@ -78,7 +81,7 @@ async fn tokens(State(api): State<Api>) -> Json<Vec<Holder>> {
 
 async fn revoke(State(api): State<Api>, Segment(name): Segment) -> Result<Json<Holder>, Failure> {
     let holder = api.holders.revoke(Kind::Token, &name).await?;
-    crate::a2a::forget(&api, &name).await?;
+    api.forget_token(&name).await?;
     Ok(Json(holder))
 }
 
@@ -113,7 +116,7 @@ async fn pair(
             ApiError::invalid("a phone can have read, ask and approve, but not `admin`").into(),
         );
     }
-    check(&api, &wish.grant).await?;
+    prepare(&api, &wish.grant).await?;
     Ok(Json(phone::offer(&api, caller, wish).await?))
 }
 

@@ -4,7 +4,7 @@ use axum::{Extension, Json, extract::State};
 use pagi_api::{
     ApiError, Thing,
     access::Right,
-    approvals::{Answer, AnswerApproval, Approval, ApprovalState, Approvals, ToolRule},
+    approvals::{Answer, AnswerApproval, Approval, ApprovalState, Approvals, Origin, ToolRule},
 };
 
 use super::{Api, Route};
@@ -78,6 +78,14 @@ async fn answer(
         match calls.iter().find(|call| Some(call.id) == number) {
             Some(call) if call.tool == pagi_api::updates::APPLY_UPDATE => {
                 caller.require(Right::Admin, "updating the node")?
+            }
+            // A visitor may request tools that are not open to it, so the yes must be somebody else's.
+            Some(call)
+                if request.decision == Answer::Once
+                    && call.origin == Origin::Visitor
+                    && call.provenance.caller == caller.id() =>
+            {
+                caller.require(Right::Admin, "approving a token's own A2A task")?
             }
             None if caller.twin().is_some() => number = None,
             _ => {}

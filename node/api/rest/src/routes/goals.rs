@@ -123,8 +123,9 @@ async fn interact(
     } else if !caller.may(Right::Admin) {
         request.origin = Origin::User;
     }
-    // Tokens share an origin, so without its name one token could answer another's question.
-    if !caller.may(Right::Admin) {
+    if let Some(id) = caller.id() {
+        request.caller = Some(id);
+        // Tokens share an origin, so without its name one token could answer another's question.
         let named = request.conversation.unwrap_or_default();
         request.conversation = Some(format!("token/{}/{named}", caller.grant.name));
     }

@@ -5,6 +5,7 @@
 mod access;
 mod agents;
 mod approvals;
+mod callers;
 mod content;
 mod daily;
 mod events;
@@ -38,7 +39,7 @@ use axum::{
     },
 };
 use futures::{Stream, StreamExt};
-use pagi_api::{ApiError, Node, Thing, access::Right};
+use pagi_api::{ApiError, Node, Thing, access::Right, callers::CallerId};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -68,6 +69,15 @@ pub(crate) struct Api {
 }
 
 impl Api {
+    /// Removes all that belongs to the token or phone `name`, because the name may be given to somebody else: its
+    /// A2A tasks, its pending calls, its rules and the tools that were opened to it.
+    pub(crate) async fn forget_token(&self, name: &str) -> Result<(), ApiError> {
+        if let Some(server) = self.node.a2a() {
+            server.forget(name).await?;
+        }
+        self.node.forget_caller(&CallerId::Token(name.into())).await
+    }
+
     /// An event stream that ends when the server closes.
     pub(crate) fn stream<S>(&self, events: S) -> Response
     where
@@ -123,6 +133,7 @@ pub(crate) fn table() -> Vec<Route> {
         content::routes(),
         storage::routes(),
         access::routes(),
+        callers::routes(),
         node::routes(),
     ]
     .into_iter()

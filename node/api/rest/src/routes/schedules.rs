@@ -105,6 +105,9 @@ async fn add(
     if spec.webhook.is_some() || spec.to_did.is_some() {
         caller.require(Right::Admin, "sending results elsewhere")?;
     }
+    if let Some(id) = caller.id() {
+        spec.provenance.caller = Some(id);
+    }
     spec.twin_id = caller.narrow(Some(spec.twin_id))?.unwrap_or_default();
     Ok((
         StatusCode::CREATED,

@@ -179,10 +179,13 @@ async fn patch_state(
 
 async fn append(
     State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
     Segment(twin_id): Segment,
     JsonObject(entry): JsonObject<AppendMemory>,
 ) -> Result<Json<Memory>, Failure> {
-    Ok(Json(api.node.append_memory(&twin_id, entry).await?))
+    Ok(Json(
+        api.node.append_memory(&twin_id, entry, caller.id()).await?,
+    ))
 }
 
 async fn memories(

@@ -1,6 +1,6 @@
 //! Approvals, MCP servers and folders of the node in memory.
 
-use pagi_api::{ApiError, approvals::*, mcp::*, tools::*};
+use pagi_api::{ApiError, approvals::*, callers::*, mcp::*, tools::*};
 use pagi_macros::dyn_async;
 use serde_json::{Value, json};
 
@@ -45,6 +45,23 @@ impl ToolAccess for FakeNode {
         _: &Value,
     ) -> Result<Option<Approval>, ApiError> {
         Ok(None)
+    }
+
+    async fn call_for_client(&self, tool: &str, call: ExecuteTool) -> Result<ToolResult, ApiError> {
+        pagi_api::Node::execute_tool(self, tool, call).await
+    }
+
+    async fn callers(&self) -> Result<Callers, ApiError> {
+        Ok(Callers::default())
+    }
+
+    async fn change_caller(&self, _: &CallerId, _: ChangeCaller) -> Result<Opened, ApiError> {
+        self.wrote("change_caller");
+        Ok(Opened::default())
+    }
+
+    async fn forget_caller(&self, _: &CallerId) -> Result<(), ApiError> {
+        Ok(())
     }
 
     async fn await_approval(&self, _: u64) -> Result<Approval, ApiError> {

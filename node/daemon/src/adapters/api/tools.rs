@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
-use pagi_api::{ApiError, Thing, agents::*, approvals::*, mcp::*, now_text, tools::*};
+use pagi_api::{ApiError, Thing, agents::*, approvals::*, callers::*, mcp::*, now_text, tools::*};
 use pagi_gateway::api_error;
 use pagi_macros::dyn_async;
 use pagi_messages::EventType;
-use pagi_permission::private::shown;
+use pagi_permission::{FORWARD_TASK, private::shown};
 use pagi_store::AuditRecord;
 use pagi_twin::event_now;
 use serde_json::json;
@@ -18,6 +18,7 @@ impl PagiNode {
         &self,
         name: &str,
         request: ExecuteTool,
+        marks: Marks,
     ) -> Result<ToolResult, ApiError> {
         let did = match &request.twin_id {
             Some(twin_id) => Some(self.mind.twin(twin_id)?.did),
@@ -32,9 +33,16 @@ impl PagiNode {
         self.mind
             .judge_call(twin_id, name, &request.parameters)
             .await?;
+        let caller = pagi_plugin_host::Caller {
+            twin_id: request.twin_id.clone(),
+            provenance: Provenance {
+                caller: None,
+                marks,
+            },
+        };
         let result = self
             .gateway
-            .execute(name, twin_id, request.parameters.clone())
+            .execute(name, &caller, request.parameters.clone())
             .await;
         let duration_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
         let (verdict, action) = match result.as_ref().map_err(pagi_plugin_host::ToolError::cause) {
@@ -113,6 +121,41 @@ impl ToolAccess for PagiNode {
             .request_call(twin_id, tool, parameters)
             .await?
             .map_err(|denied| ApiError::Forbidden(denied.message))
+    }
+
+    async fn call_for_client(&self, tool: &str, call: ExecuteTool) -> Result<ToolResult, ApiError> {
+        let marks = self.mind.permissions().client_marks();
+        let done = self.call(tool, call, marks).await?;
+        self.mind.show_client(tool, &done.result);
+        Ok(done)
+    }
+
+    async fn callers(&self) -> Result<Callers, ApiError> {
+        Ok(self.mind.permissions().callers()?)
+    }
+
+    async fn change_caller(
+        &self,
+        caller: &CallerId,
+        change: ChangeCaller,
+    ) -> Result<Opened, ApiError> {
+        let is_known = |name: &&String| {
+            name.contains('*') || *name == FORWARD_TASK || self.gateway.host().get(name).is_some()
+        };
+        if let Some(name) = change.allow.iter().find(|name| !is_known(name)) {
+            return Err(api_error(pagi_plugin_host::ToolError::Unknown {
+                name: format!("{name:.64}"),
+            }));
+        }
+        Ok(self
+            .mind
+            .permissions()
+            .change_caller(caller, change)
+            .await?)
+    }
+
+    async fn forget_caller(&self, caller: &CallerId) -> Result<(), ApiError> {
+        Ok(self.mind.permissions().forget_caller(caller).await?)
     }
 
     async fn await_approval(&self, id: u64) -> Result<Approval, ApiError> {

@@ -31,6 +31,10 @@ impl Trust for PagiNode {
         twin_id: &str,
         change: ChangeContacts,
     ) -> Result<Contacts, ApiError> {
+        for did in &change.disallow {
+            let contact = pagi_api::callers::CallerId::Contact(did.clone());
+            self.mind.permissions().forget_caller(&contact).await?;
+        }
         self.mail
             .change_contacts(twin_id, change)
             .await

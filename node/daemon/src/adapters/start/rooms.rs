@@ -251,6 +251,7 @@ impl<'a> Base<'a> {
             allowed_acts: self.config.actuator.allow.clone(),
             files: self.data_dir.join("twins"),
             permission: self.config.tools.mode,
+            task_tools: self.config.work.tools.clone(),
             models: pagi_model::Models::open(self.data_dir),
         };
         Mind::new(self.store.clone(), keys, gateway, hive, config)

@@ -66,14 +66,20 @@ impl Rig {
     }
 
     async fn goal(&self, text: &str) {
-        let batch = with_entry(Batch::new(), MemoryKind::Goal, TWIN, Role::User, text);
+        let batch = with_entry(
+            Batch::new(),
+            (MemoryKind::Goal, Default::default()),
+            TWIN,
+            Role::User,
+            text,
+        );
         self.store.write(batch).await.unwrap();
     }
 
     async fn answer(&self, text: &str) {
         let batch = with_entry(
             Batch::new(),
-            MemoryKind::Answer,
+            (MemoryKind::Answer, Default::default()),
             TWIN,
             Role::Assistant,
             text,

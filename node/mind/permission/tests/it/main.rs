@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 fn open(mode: Mode) -> (Permissions, Store, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path()).unwrap();
-    (Permissions::new(store.clone(), mode), store, dir)
+    (Permissions::new(store.clone(), mode, [].into()), store, dir)
 }
 
 fn facts(tool: &str, risk: Risk) -> CallFacts {
@@ -89,7 +89,7 @@ async fn a_restart_keeps_pending_calls_and_fails_those_that_were_running() {
     let running = permissions.ask_user(call("a")).await.unwrap().id;
     let pending = permissions.ask_user(call("b")).await.unwrap().id;
     decide(&permissions, running, Answer::Once).await.unwrap();
-    let permissions = Permissions::new(store, Mode::Ask);
+    let permissions = Permissions::new(store, Mode::Ask, [].into());
     permissions.fail_interrupted_calls().await.unwrap();
     let states = [running, pending].map(|id| permissions.approval(id).unwrap().state);
     assert_eq!(states, [ApprovalState::Failed, ApprovalState::Waiting]);

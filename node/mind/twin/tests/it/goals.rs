@@ -260,3 +260,9 @@ async fn a_watcher_sees_each_step_and_the_end() {
     assert!(ended);
     assert_eq!(usize::try_from(steps).unwrap(), done.steps.len());
 }
+
+#[test]
+fn a_run_whose_call_is_gone_has_failed() {
+    let (status, _) = rig().mind.answered(&[7], 100).unwrap();
+    assert_eq!(status, pagi_api::schedules::RunStatus::Failed);
+}

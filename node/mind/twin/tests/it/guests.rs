@@ -1,12 +1,12 @@
 //! Goals of other nodes.
 
 use pagi_api::{
+    callers::{CallerId, ChangeCaller},
     goal::{GoalRequest, GoalStatus, Interaction},
     twins::AppendMemory,
 };
 use pagi_messages::{EventType, SigningIdentity};
 use pagi_store::EventFilter;
-use pagi_twin::Guest;
 
 use crate::rig::{Rig, rig};
 
@@ -14,12 +14,15 @@ const SECRET: &str = "the health of machine seven is none of your business";
 const HEALTH: &str = "Check this machine's health and report anything above 80%";
 
 async fn serve(rig: &Rig, twin: &str, goal: &str, tools: &[&str]) -> Interaction {
-    let guest = Guest {
-        node: SigningIdentity::from_seed(&[7; 32]).did().clone(),
-        tools: tools.iter().map(|name| (*name).to_owned()).collect(),
+    let contact = CallerId::Contact(SigningIdentity::from_seed(&[7; 32]).did().to_string());
+    let change = ChangeCaller {
+        allow: tools.iter().map(|name| (*name).to_owned()).collect(),
+        ..ChangeCaller::default()
     };
-    let request = GoalRequest::new(goal);
-    rig.mind.serve(twin, request, guest, None).await.unwrap()
+    let permissions = rig.mind.permissions();
+    permissions.change_caller(&contact, change).await.unwrap();
+    let request = GoalRequest::of_peer(goal, contact);
+    rig.mind.interact(twin, request, None).await.unwrap()
 }
 
 #[tokio::test]
@@ -77,8 +80,7 @@ async fn a_guest_reaches_only_what_is_open_and_the_gate_is_the_twins_own() {
     assert!(rig.mind.secret_in("What is 2 + 2?").unwrap().is_none());
 
     // A tool is open to a guest only as far as it is to the twin.
-    let open = ["calculator", "no_such_tool"].map(str::to_owned).into();
-    let tools = rig.mind.open_tools(&twin, &open).await;
+    let tools = rig.mind.task_tools(&twin).await.unwrap();
     assert_eq!(tools.len(), 1);
     assert!(rig.mind.keywords(&tools).contains("arithmet"));
 }

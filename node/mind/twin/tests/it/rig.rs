@@ -8,6 +8,7 @@ use std::{
 
 use cid::Cid;
 use pagi_api::{
+    callers::Provenance,
     tools::{Examples, ToolInfo},
     twins::CreateTwin,
 };
@@ -138,7 +139,13 @@ impl Tools for Toolbox {
         ]
     }
 
-    async fn call(&self, twin: &str, name: &str, parameters: Value) -> Result<Value, CallFailure> {
+    async fn call_with(
+        &self,
+        twin: &str,
+        name: &str,
+        parameters: Value,
+        provenance: Provenance,
+    ) -> Result<Value, CallFailure> {
         self.calls
             .lock()
             .unwrap()
@@ -155,7 +162,7 @@ impl Tools for Toolbox {
             });
         }
         let mind = self.mind.lock().unwrap().clone().unwrap();
-        let memory = mind.memory();
+        let memory = mind.memory_for(&provenance).unwrap();
         let text = |name: &str| parameters[name].as_str();
         match name {
             "system_monitor" => Ok(match parameters["include"] == json!(["memory"]) {
@@ -323,6 +330,7 @@ fn mind(
         allowed_acts: ["write_file".to_owned(), "call_tool".to_owned()].into(),
         files: dir.join("twins"),
         permission: Default::default(),
+        task_tools: ["calculator", "no_such_tool"].map(str::to_owned).into(),
         models: pagi_model::Models::open(dir),
     };
     let keys = KeyStore::open(&dir.join("keys")).unwrap();

@@ -59,14 +59,14 @@ async fn a_note_is_found_behind_thousands_of_goals_and_answers() {
     for _ in 0..2_600 {
         batch = batch
             .memory_of_kind(
-                MemoryKind::Goal,
+                (MemoryKind::Goal, Default::default()),
                 &twin,
                 Role::User,
                 "When does the backup run?",
                 now,
             )
             .memory_of_kind(
-                MemoryKind::Echo,
+                (MemoryKind::Echo, Default::default()),
                 &twin,
                 Role::Assistant,
                 "memories:\n- it runs",

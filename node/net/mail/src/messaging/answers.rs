@@ -1,8 +1,7 @@
 //! A twin's automatic replies: to pings, to protocol queries, and to research questions from allowed senders.
 //!
-//! A research question runs as a goal of the twin, with restrictions: only read-only tools that expose no private
-//! data, no memories, and the twin's own ethics gate. The question stays unread in the inbox until it is answered,
-//! so that it survives a restart.
+//! A research question runs as a goal of the twin, with the tools that are open to the sender and the twin's own
+//! ethics gate. The question stays unread in the inbox until it is answered, so that it survives a restart.
 
 use std::time::Duration;
 
@@ -19,8 +18,6 @@ use uuid::Uuid;
 use super::{ANSWER_LIFE_S, ANSWERED_UP_TO, Address, LIFE_S, MOST_MESSAGES};
 use crate::{Mail, MailError};
 
-/// Read-only tools that expose the twin's private data.
-const PRIVATE_TOOLS: [&str; 3] = ["recall", "list_reminders", "didcomm_get_inbox"];
 /// Longest answer to a research question, bytes.
 const MAX_FINDING: usize = 32 * 1024;
 /// How long one research question may take.
@@ -47,12 +44,6 @@ pub(super) struct Answer {
     pub(super) settled: bool,
     /// The message is a research question to work on.
     pub(super) research: bool,
-}
-
-/// Whether a tool may be called for another twin's research question.
-#[must_use]
-pub fn serves_research(tool: &str, is_read_only: bool) -> bool {
-    is_read_only && !PRIVATE_TOOLS.contains(&tool)
 }
 
 impl Mail {

@@ -80,7 +80,12 @@ impl Node for FakeNode {
         Ok(twin.clone())
     }
 
-    async fn append_memory(&self, twin_id: &str, entry: AppendMemory) -> Result<Memory, ApiError> {
+    async fn append_memory(
+        &self,
+        twin_id: &str,
+        entry: AppendMemory,
+        _: Option<pagi_api::callers::CallerId>,
+    ) -> Result<Memory, ApiError> {
         self.twin(twin_id).await?;
         self.wrote("append_memory");
         let mut memories = self.memories.lock().unwrap();
