@@ -169,6 +169,13 @@ async fn tokens_agents_chats_and_their_schedules_get_a_file_only_by_name() {
     }
     let task = a2a_as(&child, "/a2a", "SendMessage", saying(READ_DIARY, true)).await;
     assert!(task.to_string().contains(DIARY), "{task}");
+    // A name goes with its tool.
+    let tool = json!({"name": "sensor", "description": "Reads", "plugin_url": "http://127.0.0.1:1", "endpoint": "/"});
+    node.post("/register_tool", json!({"tool": tool})).await;
+    home.json(&["caller", "allow", "token:child", "sensor"])
+        .await;
+    home.json(&["tool", "remove", "sensor"]).await;
+    assert!(!node.get("/callers").await.to_string().contains("sensor"));
     for wrong in [
         ["token:nobody", "read_file"],
         ["token:child", "no_such_tool"],

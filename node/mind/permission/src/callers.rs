@@ -8,7 +8,10 @@ use pagi_api::{
 use pagi_store::{AuditRecord, Batch};
 use serde_json::json;
 
-use crate::{Access, HARMLESS_TOOLS, PermissionError, Permissions, access::PERSONAL_TOOLS};
+use crate::{
+    Access, HARMLESS_TOOLS, PermissionError, Permissions, access::PERSONAL_TOOLS,
+    rules::is_orphaned,
+};
 
 /// Name prefix of the documents that store what is opened, by caller.
 const CALLERS: &str = "callers/";
@@ -116,6 +119,29 @@ impl Permissions {
         let batch = with_opened(Batch::new(), caller, &opened);
         self.store().write(batch).await?;
         Ok(opened)
+    }
+
+    /// Closes the tools that were among `before` and are gone `now`, so that a later tool of the same name is not
+    /// open to any caller.
+    ///
+    /// # Errors
+    /// Store errors.
+    pub async fn close_removed_tools(
+        &self,
+        before: &[String],
+        now: &[String],
+    ) -> Result<(), PermissionError> {
+        let _one = self.inner.approving.lock().await;
+        let mut batch = Batch::new();
+        for (caller, mut opened) in self.callers()?.named {
+            let count = opened.tools.len();
+            opened.tools.retain(|name| !is_orphaned(name, before, now));
+            if opened.tools.len() < count {
+                batch = with_opened(batch, &caller, &opened);
+            }
+        }
+        self.store().write(batch).await?;
+        Ok(())
     }
 
     /// Closes all that was opened to a caller, removes its rules and refuses its pending calls, in one transaction.

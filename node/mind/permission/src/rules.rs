@@ -44,6 +44,13 @@ fn without_dots(path: &str) -> String {
     plain.display().to_string()
 }
 
+/// Whether `pattern` matched a tool among `before` and matches none of the tools `now`.
+pub(crate) fn is_orphaned(pattern: &str, before: &[String], now: &[String]) -> bool {
+    let pattern = WildMatch::new(pattern);
+    let matches = |tools: &[String]| tools.iter().any(|tool| pattern.matches(tool));
+    matches(before) && !matches(now)
+}
+
 /// Gives `rule` its id and adds it to `batch`, in place of one for the same calls.
 pub(crate) fn with_rule(batch: Batch, rule: &mut ToolRule) -> Batch {
     let calls = json!([rule.tool, rule.twin_id, rule.origin, rule.arguments]);
@@ -148,12 +155,8 @@ impl Permissions {
         before: &[String],
         now: &[String],
     ) -> Result<Vec<ToolRule>, PermissionError> {
-        self.forget_where(|rule| {
-            let pattern = WildMatch::new(&rule.tool);
-            let matches = |tools: &[String]| tools.iter().any(|tool| pattern.matches(tool));
-            rule.allowed && matches(before) && !matches(now)
-        })
-        .await
+        self.forget_where(|rule| rule.allowed && is_orphaned(&rule.tool, before, now))
+            .await
     }
 
     async fn forget_where(

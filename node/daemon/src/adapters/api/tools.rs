@@ -206,7 +206,7 @@ impl ToolAccess for PagiNode {
 }
 
 impl PagiNode {
-    /// Runs a removal of tools, forgets the rules that allowed them, and announces what the twins can still do.
+    /// Runs a removal of tools, forgets what allowed them, and announces what the twins can still do.
     pub(super) async fn remove_tools<T>(
         &self,
         removal: impl Future<Output = Result<T, ApiError>>,
@@ -218,7 +218,9 @@ impl PagiNode {
         let before = names();
         let removed = removal.await?;
         let permissions = self.mind.permissions();
-        permissions.forget_orphaned_rules(&before, &names()).await?;
+        let now = names();
+        permissions.forget_orphaned_rules(&before, &now).await?;
+        permissions.close_removed_tools(&before, &now).await?;
         self.announce_twins().await?;
         Ok(removed)
     }
