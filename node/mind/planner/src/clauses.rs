@@ -182,14 +182,14 @@ impl Planner {
     }
 
     /// Whether these tokens, which a model takes for a text in a call of `tool`, may be a condition of that call. A
-    /// model can take any words, so the planner must not find them in the way either.
+    /// model can take any words, so several unmarked ones count only if the planner reads the same order.
     fn hides_condition(&self, request: &Request<'_>, tokens: Range<usize>, tool: &str) -> bool {
         let is_unmarked = tokens.len() > 1 && request.tokens[tokens.start].after != Some(':');
-        let is_doubted = || {
-            matches!(self.read(request.text, &Context::at(request.now)),
-                Reading::Tool(call) if call.tool == tool && !call.is_ordered)
+        let planner_agrees = || {
+            self.certain(request.text, &Context::at(request.now))
+                .is_some_and(|call| call.tool == tool && call.is_ordered)
         };
-        request.may_hold_condition(tokens) || is_unmarked && is_doubted()
+        request.may_hold_condition(tokens) || is_unmarked && !planner_agrees()
     }
 
     /// The call that a clause asks for, if nothing about it is in doubt.

@@ -49,6 +49,7 @@ async fn every_documented_example_works_and_answers_as_documented() {
                 .replace("{approval}", "1")
                 .replace("{schedule}", "1")
                 .replace("{server}", "files")
+                .replace("{caller}", "chat:anna")
                 .replace("{id}", "c1")
                 .replace("{cid}", "bafy1");
             let query = match template.as_str() {

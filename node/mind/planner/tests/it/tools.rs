@@ -116,6 +116,7 @@ fn a_model_cannot_hide_a_condition_in_an_unmarked_text() {
         "the boiler leaks unless it stops",
         "if the boiler leaks",
         "when I say go",
+        "the boiler leaks once I confirm",
     ] {
         let unmarked = format!("Send an alert {message}");
         assert!(!orders(&unmarked, message), "{unmarked}");
