@@ -53,7 +53,7 @@ impl Mind {
                 continue;
             }
             // Whom the user knows is private.
-            if trace.guest.is_some() {
+            if trace.origin == pagi_api::approvals::Origin::Peer {
                 return Err(NameError::Unknown(name).into());
             }
             parameters[&key] = match self.look_up_name(&trace.twin.twin_id, &name)? {

@@ -268,15 +268,20 @@ impl Mind {
     }
 
     /// Where the parameters of a call came from. Words of the goal itself get no marks from what it has read.
-    async fn provenance_of_call(&self, trace: &Trace, parameters: &Value) -> Provenance {
-        let (twin_id, mut provenance) = (&trace.twin.twin_id, trace.provenance());
-        if provenance.marks != trace.goal_marks
-            && (trace.planned_call == Some(true)
-                || self.tells_all(twin_id, &trace.goal, parameters).await)
-        {
-            provenance.marks.clone_from(&trace.goal_marks);
+    fn provenance_of_call(
+        &self,
+        trace: &Trace,
+        tool: &str,
+        parameters: &Value,
+    ) -> Result<Provenance, TwinError> {
+        let mut provenance = trace.provenance();
+        if provenance.marks != trace.goal_marks {
+            let (_, wanted) = self.draft_in_goal(trace, tool, parameters);
+            if trace.planned_call == Some(true) || self.tells_all(trace, parameters, wanted)? {
+                provenance.marks.clone_from(&trace.goal_marks);
+            }
         }
-        provenance
+        Ok(provenance)
     }
 
     /// A tool name that a model made up could contain the user's words, so only real names are traced.
@@ -313,7 +318,7 @@ impl Mind {
         }
         let result = match self.clearance(trace, tool, &parameters).await? {
             Ok(None) => {
-                let provenance = self.provenance_of_call(trace, &parameters).await;
+                let provenance = self.provenance_of_call(trace, tool, &parameters)?;
                 let (tools, twin_id) = (&self.inner.tools, &trace.twin.twin_id);
                 let result = tools
                     .call_with(twin_id, tool, parameters.clone(), provenance)

@@ -114,7 +114,13 @@ impl Model {
 fn add(batch: Batch, op: &Op) -> Batch {
     match op {
         Op::Twin(n, v) => batch.twin(twin(NAMES[*n], TS, *v)),
-        Op::Memory(n, v) => batch.memory_of_kind(MemoryKind::Goal, NAMES[*n], Role::User, v, TS),
+        Op::Memory(n, v) => batch.memory_of_kind(
+            (MemoryKind::Goal, Default::default()),
+            NAMES[*n],
+            Role::User,
+            v,
+            TS,
+        ),
         Op::Event(n, k) => batch.event(event(KINDS[*k], "test", json!(null)).about_twin(NAMES[*n])),
         Op::Audit(v) => batch.audit(AuditRecord::new(TS, v.to_string(), "act", "allowed")),
         Op::Allow(n, t, v) => batch.allow(NAMES[*n], NAMES[*t], *v),

@@ -88,7 +88,13 @@ async fn goals_beyond_the_limit_go_oldest_first_and_notes_stay() {
     let note = Batch::new().memory("t", Role::User, "a note", TS);
     store.write(note).await.unwrap();
     for _ in 2..=6 {
-        let goal = Batch::new().memory_of_kind(MemoryKind::Goal, "t", Role::User, "a goal", TS);
+        let goal = Batch::new().memory_of_kind(
+            (MemoryKind::Goal, Default::default()),
+            "t",
+            Role::User,
+            "a goal",
+            TS,
+        );
         store.write(goal).await.unwrap();
     }
     let kept: Vec<u64> = store
