@@ -156,6 +156,7 @@ every_command_runs! {
     guide_fediverse: "docs/guide/fediverse.md",
     guide_api: "docs/guide/api.md",
     guide_backups: "docs/guide/backups.md",
+    guide_callers: "docs/guide/callers.md",
     guide_chat: "docs/guide/chat.md",
     guide_credentials: "docs/guide/credentials.md",
     guide_asking: "docs/guide/asking.md",
