@@ -149,6 +149,14 @@ impl Gatekeeper {
             .chain(self.members.keys())
     }
 
+    /// The ids of the invitations that a member came with.
+    pub fn invitations_of(&self, member: &Did) -> impl Iterator<Item = &Cid> {
+        self.members
+            .get(member)
+            .into_iter()
+            .flat_map(|by| by.keys())
+    }
+
     /// What founders revoked.
     pub fn revoked(&self) -> impl Iterator<Item = &RevocationTarget> {
         self.revoked.iter()

@@ -60,6 +60,8 @@ pub enum Admission {
     Open,
     /// Founders, and anyone with an invitation.
     Invited,
+    /// Those whom a member lets in: see [`SwarmBlock::of_inviter`].
+    Approved,
 }
 
 /// The swarm's bounds.
@@ -186,6 +188,16 @@ pub struct SwarmBlock {
 }
 
 impl SwarmBlock {
+    /// The block that stands for a swarm without a genesis in the invitations of its member `inviter`. It is the
+    /// same at every call, so nothing needs to be stored.
+    ///
+    /// # Errors
+    /// [`GenesisError::Name`].
+    pub fn of_inviter(name: &str, inviter: Did, playbook: Cid) -> Result<Self, GenesisError> {
+        let (admission, limits) = (Admission::Approved, SwarmLimits::default());
+        SwarmGenesis::new(name, vec![inviter], admission, limits, playbook, 0, [0; 16])?.seal()
+    }
+
     /// Reads and checks a block.
     ///
     /// # Errors
@@ -231,9 +243,13 @@ impl SwarmBlock {
     }
 
     /// A swarm name for topics and protocol names that two swarms of one name do not share: the
-    /// name, cut to 15 characters, and the last 16 characters (80 bits) of the id.
+    /// name, cut to 15 characters, and the last 16 characters (80 bits) of the id. A swarm without a genesis
+    /// keeps its name.
     #[must_use]
     pub fn network_name(&self) -> String {
+        if self.genesis.admission == Admission::Approved {
+            return self.genesis.name.clone();
+        }
         let id = self.id.to_string();
         let tail = id.get(id.len().saturating_sub(ID_CHARS)..).unwrap_or(&id);
         let name = self.genesis.name.get(..NAME_CHARS);

@@ -137,8 +137,8 @@ pub enum Refusal {
     /// The enclosed delegation is invalid.
     #[error("the delegation does not hold: {0}")]
     Delegation(Box<Refusal>),
-    /// A founder revoked it.
-    #[error("a founder revoked it")]
+    /// It was revoked.
+    #[error("it was revoked")]
     Revoked,
     /// The newcomer does not show that it holds the join string.
     #[error("it is not shown that the join string is held: join with the whole string")]

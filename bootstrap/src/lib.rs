@@ -11,6 +11,7 @@
 //! - [`Invitation`] and [`Delegation`]: who may let whom in, signed.
 //! - [`JoinTicket`]: all a newcomer needs, in one `pagi://join/…` string.
 //! - [`Gatekeeper`]: admits or refuses each peer, and says what must be stored.
+//! - [`Roster`]: the members of a swarm without a genesis; [`JoinCode`]: what identifies a request to join it.
 //! - [`wire`]: the messages between the gates of two nodes.
 //!
 //! ```
@@ -29,8 +30,10 @@ mod admission;
 mod claim;
 mod genesis;
 mod invitation;
+mod join_code;
 mod list;
 mod peer_id;
+mod roster;
 mod ticket;
 pub mod wire;
 
@@ -47,8 +50,10 @@ pub use invitation::{
     Delegation, Invitation, Nonce, Refusal, Revocation, RevocationTarget, delegation_id,
     invitation_id, judge,
 };
+pub use join_code::JoinCode;
 pub use list::{BootstrapError, BootstrapList, MAX_ADDRESSES};
 pub use peer_id::{PeerIdError, PeerIdText};
+pub use roster::{Roster, Stance, Statement};
 pub use ticket::{
     JoinTicket, MAX_LINK_CHARS, MAX_TICKET_ADDRESSES, SwarmKey, SwarmRef, TICKET_PREFIX,
     TicketError,

@@ -11,7 +11,7 @@ use pagi_messages::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{Admittance, Claim, Invitation, Refusal, Revocation};
+use crate::{Admittance, Claim, Invitation, Refusal, Revocation, Statement};
 
 /// Most admittances that lead from a founder to a member.
 pub const MAX_PROOF: usize = 64;
@@ -36,6 +36,13 @@ pub enum Ask {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         claims: Vec<Signed<Claim>>,
     },
+    /// Asks for admission to a swarm without a genesis.
+    Join(Box<Join>),
+    /// Asks a founder for an invitation, from outside its swarm.
+    Invitation {
+        /// What the asking node calls itself. Nothing proves it.
+        name: String,
+    },
     /// Tells the peer that it is refused.
     Refused {
         /// The reason.
@@ -51,6 +58,21 @@ pub enum Ask {
         /// The node.
         did: Did,
     },
+}
+
+/// Why a node should be let into a swarm without a genesis.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Join {
+    /// What the asking node calls itself, if its user asked to join. Nothing proves it.
+    pub name: Option<String>,
+    /// Whether the asking node lets everybody in.
+    pub open: bool,
+    /// An invitation that the asked node issued.
+    pub invitation: Option<Signed<Invitation>>,
+    /// The proof that the asking node holds the invitation.
+    pub claim: Option<Signed<Claim>>,
+    /// The statements that lead from the asked node to the asking one.
+    pub proof: Vec<Signed<Statement>>,
 }
 
 /// What a refused node can do to be let in.
@@ -105,8 +127,26 @@ pub enum Answer {
         /// The admittances, the founder's first.
         proof: Vec<Signed<Admittance>>,
     },
-    /// This node keeps no gate.
+    /// The invitation that was asked for.
+    Invitation {
+        /// A join string for the asking node alone.
+        link: String,
+    },
+    /// The asking node is neither admitted nor refused yet, and should ask again.
+    Pending,
+    /// This node knows the asking one neither as a member nor as a newcomer, or knows no such genesis.
     NoGate,
+}
+
+impl Answer {
+    /// The answer that gives `refusal` as its reason.
+    #[must_use]
+    pub fn refused(refusal: &Refusal) -> Self {
+        Self::Refused {
+            reason: refusal.to_string(),
+            remedy: refusal.into(),
+        }
+    }
 }
 
 /// What members tell each other.
@@ -117,6 +157,8 @@ pub enum Notice {
     Admittance(Box<Signed<Admittance>>),
     /// A founder revoked something.
     Revocation(Signed<Revocation>),
+    /// A member of a swarm without a genesis let a node in, joined it or put it out.
+    Statement(Box<Signed<Statement>>),
 }
 
 impl Notice {

@@ -83,7 +83,7 @@ class Pagi:
                 file.write(f'[network]\n{network}\n')
         self.log = open(os.path.join(root, f'{name}.log'), 'w', encoding='utf-8')
         command = [PAGI, 'run', '--json', '--no-mdns', '--control', '127.0.0.1:0', '--data-dir', self.data,
-                   '--swarm', 'interop', '--listen', listen]
+                   '--swarm', 'interop', '--open', '--listen', listen]
         for addr in bootstrap:
             command += ['--bootstrap', addr]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=self.log, text=True)

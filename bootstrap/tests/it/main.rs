@@ -8,6 +8,7 @@
     reason = "test helpers outside #[test] functions may panic: that is how a test fails"
 )]
 
+mod roster;
 mod swarm;
 
 use pagi_bootstrap::{AddressError as E, BootstrapAddress, BootstrapError, BootstrapList};

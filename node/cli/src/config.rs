@@ -30,7 +30,8 @@ pub const TEMPLATE: &str = r#"# Settings of this pagi node. Every line shows a d
 [node]
 # swarm = "pagi"                                   # the swarm to belong to
 # listen = ["/ip4/0.0.0.0/tcp/4011", "/ip4/0.0.0.0/udp/4011/quic-v1", "/ip6/::/tcp/4011", "/ip6/::/udp/4011/quic-v1"]
-# bootstrap = []                                   # nodes to dial first, each ends in /p2p/PEERID
+# bootstrap = []                                   # nodes to join and dial first, each ends in /p2p/PEERID
+# open = false                                     # let anybody join without a yes, as `pagi up --open` does
 # mdns = true                                      # look for nodes on the local network
 # control = "127.0.0.1:8006"                       # the control API
 # founders = []                                    # DIDs of nodes whose orders to stop are obeyed
@@ -272,6 +273,7 @@ impl Config {
         if !args.bootstrap.is_empty() {
             self.node.bootstrap.clone_from(&args.bootstrap);
         }
+        self.node.open |= args.open;
         if args.no_mdns {
             self.node.mdns = false;
         }

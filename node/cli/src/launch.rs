@@ -16,9 +16,13 @@ pub struct RunArgs {
     /// Listen here, a multiaddr such as /ip4/0.0.0.0/tcp/4001; may be given more than once
     #[arg(long, value_name = "MULTIADDR")]
     pub listen: Vec<String>,
-    /// Dial this node first, a multiaddr that ends in /p2p/PEERID; may be given more than once
+    /// Ask this node to let yours join, and stay connected with it: a multiaddr that ends in /p2p/PEERID; may be given more than once
     #[arg(long, value_name = "MULTIADDR")]
     pub bootstrap: Vec<String>,
+    /// Let anybody who can reach this node join, without a yes: they see your twins' names, can write to them,
+    /// change the shared playbook and fetch files whose id they know
+    #[arg(long)]
+    pub open: bool,
     /// Do not look for nodes on the local network
     #[arg(long)]
     pub no_mdns: bool,
@@ -40,9 +44,9 @@ pub struct RunArgs {
     /// An address to be found at that the node cannot know; may be given more than once
     #[arg(long, value_name = "MULTIADDR")]
     pub announce: Vec<String>,
-    /// Join the swarm of this pagi://join/… string first; on a machine that others use too, give a file that
-    /// holds it, or `-` for standard input: they can read the arguments of a running program
-    #[arg(long, value_name = "STRING|FILE", conflicts_with = "swarm")]
+    /// Join by an invitation first: a file that holds it, or `-` to paste it. The pagi://join/… string itself
+    /// works too, but other users of this machine can read a program's arguments
+    #[arg(long, value_name = "FILE", conflicts_with = "swarm")]
     pub join: Option<String>,
     /// Also serve the control API on the prototype's ports, on loopback
     #[arg(long)]

@@ -52,6 +52,7 @@ mod skill;
 mod status;
 mod store_advice;
 mod swarm;
+mod swarm_revoke;
 mod swarm_show;
 mod swarm_task;
 mod swarm_twins;
@@ -72,7 +73,7 @@ pub use self::{
     launch::{DemoArgs, NodeProgram, Ready, RunArgs, is_loopback},
     model::offer_model,
     store_advice::{check_restore_finished, store_advice},
-    swarm::accept_again,
+    swarm::{accept_again, read_invitation},
 };
 
 /// A peer-to-peer node for autonomous agents.

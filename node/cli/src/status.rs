@@ -8,12 +8,29 @@ use pagi_api::{
 };
 use serde_json::json;
 
-use super::{Context, mo, swarm_show::standing};
+use super::{
+    Context, mo,
+    swarm_show::{standing, strangers},
+};
 use crate::render;
 
 /// What to do when this machine's clock differs from other nodes' clocks.
 pub(super) const SET_THE_CLOCK: &str = "set it, for example with `timedatectl set-ntp true`: nodes that \
                                         are more than two minutes apart do not hear each other";
+
+/// What to do when a node's key runs twice.
+pub(super) const STOP_THE_COPY: &str =
+    "if you run a copy of this data directory, stop it; a node of its own starts with an empty one";
+
+/// Says that another process runs with the node's key, if one was noticed.
+pub(super) fn copy(node: &NodeInfo) -> Option<String> {
+    const COPY: &str = "a second node with the same key as this one";
+    let met = node
+        .copy_at
+        .as_ref()
+        .map(|at| format!("{COPY} runs at {at}"));
+    met.or_else(|| Some(format!("{} reports {COPY}", node.copy_seen_by.as_ref()?)))
+}
 
 /// Shows the node, its swarm and the MO at a glance.
 pub async fn status(ctx: &Context) -> anyhow::Result<()> {
@@ -37,6 +54,7 @@ pub async fn status(ctx: &Context) -> anyhow::Result<()> {
     let mut text = glance(&node, &swarm, &mo, &membership)
         .trim_end()
         .to_owned();
+    text += &strangers(&membership);
     // A token may lack the right to see these.
     if let Ok(Approvals { calls, .. }) = client.get("/approvals").await
         && calls
@@ -61,6 +79,13 @@ fn glance(node: &NodeInfo, swarm: &SwarmView, mo: &MoView, membership: &Membersh
     let listen: Vec<String> = node.listen.iter().map(|addr| line(addr)).collect();
     stops(node.stopped.as_deref(), &swarm.twins)
         + &clock(node.clock.as_deref())
+        + &copy(node).map_or_else(String::new, |found| {
+            format!(
+                "{}\n{}\n",
+                render::bad(&line(&found)),
+                render::dim(STOP_THE_COPY)
+            )
+        })
         + &render::fields(&[
             ("node", render::bold(&line(&node.peer_id))),
             ("did", line(&node.did)),

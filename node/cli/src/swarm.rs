@@ -4,14 +4,16 @@
 //! running node is unaffected until it restarts. Inviting and revoking need a running node, because the invitation
 //! contains its addresses and the other nodes must be notified of a revocation.
 
-use std::path::Path;
+use std::{fs, io, path::Path};
 
 use clap::{Args, Subcommand};
 use pagi_api::{
-    membership::{InvitationView, Membership, NewInvitation, NewRevocation},
+    membership::{Admitted, InvitationView, NewAdmission, NewInvitation},
     now_ms,
 };
-use pagi_bootstrap::{Admission, JoinTicket, SwarmGenesis, SwarmKey, SwarmLimits};
+use pagi_bootstrap::{
+    Admission, JoinTicket, SwarmGenesis, SwarmKey, SwarmLimits, SwarmRef, TICKET_PREFIX,
+};
 use pagi_messages::{Did, SigningIdentity};
 use serde_json::{Value, json};
 use time::OffsetDateTime;
@@ -32,13 +34,20 @@ use crate::{
 /// `pagi swarm …`.
 #[derive(Debug, Subcommand)]
 pub enum SwarmCommand {
-    /// Make a swarm, and let this node belong to it from its next start on
+    /// Let a node that asks to join in, for good
+    Admit {
+        /// The code that the other machine shows, or its DID
+        #[arg(value_name = "CODE|DID")]
+        node: String,
+    },
+    /// Make a swarm with founders and fixed rules, and let this node belong to it from its next start on
     Create(CreateArgs),
     /// Print one string with which another node joins this one's swarm
     Invite(InviteArgs),
-    /// Join the swarm of a pagi://join/… string, from this node's next start on
+    /// Join a swarm by an invitation, from this node's next start on
     Join {
-        /// What `pagi swarm invite` printed
+        /// A file that holds what `pagi swarm invite` printed, `-` to paste it, or the string itself
+        #[arg(value_name = "FILE")]
         link: String,
         /// Leave the swarm this node belongs to for it; what it has of that one stays
         #[arg(long)]
@@ -49,9 +58,9 @@ pub enum SwarmCommand {
         #[command(flatten)]
         passphrase: PassphraseArg,
     },
-    /// Take invitations back, or put members out: for founders
+    /// Take invitations back, or put members out and end the invitations they came with
     Revoke {
-        /// A member's DID, an invitation's CID, or the whole pagi://join/… string
+        /// A member's DID, an invitation's CID, or a file that holds an invitation
         #[arg(required = true, num_args = 1..=16)]
         targets: Vec<String>,
     },
@@ -82,9 +91,12 @@ pub enum SwarmCommand {
 pub struct CreateArgs {
     /// Its name: 1 to 32 of a-z, 0-9, - and _
     name: String,
-    /// Let in only founders and whoever shows an invitation [default: everybody]
-    #[arg(long)]
+    /// Let in only founders and those who show an invitation; this is the default
+    #[arg(long, conflicts_with = "open")]
     invited: bool,
+    /// Let anybody in who can reach one of its nodes
+    #[arg(long)]
+    open: bool,
     /// Give it a secret key, without which nobody can even begin to talk to its nodes
     #[arg(long)]
     psk: bool,
@@ -143,6 +155,18 @@ pub(super) fn seconds(text: &str) -> Result<u64, String> {
 /// Runs a `pagi swarm` command.
 pub async fn swarm(command: SwarmCommand, ctx: &Context) -> anyhow::Result<()> {
     match command {
+        SwarmCommand::Admit { node } => {
+            let admitted: Admitted = ctx
+                .client()?
+                .post("/swarm/admissions", &NewAdmission { node })
+                .await?;
+            ctx.show(&admitted, || {
+                format!(
+                    "let in: {}\n`pagi swarm revoke` with that DID puts it out again",
+                    admitted.did
+                )
+            })
+        }
         SwarmCommand::Create(args) => {
             let before = belongs_to(&ctx.data_dir);
             let swarm = create(args, &ctx.data_dir)?;
@@ -156,6 +180,7 @@ pub async fn swarm(command: SwarmCommand, ctx: &Context) -> anyhow::Result<()> {
         } => {
             let before = belongs_to(&ctx.data_dir);
             let source = passphrase.source();
+            let link = read_invitation(&link)?;
             let swarm = accept(&link, &ctx.data_dir, &source, switch, playbook.as_deref())?;
             entered("joined", &swarm, before, ctx).await
         }
@@ -178,22 +203,32 @@ pub async fn swarm(command: SwarmCommand, ctx: &Context) -> anyhow::Result<()> {
             }
             ctx.show(&invitation, || invitation.link.clone())
         }
-        SwarmCommand::Revoke { targets } => {
-            let client = ctx.client()?;
-            let request = NewRevocation { targets };
-            let membership: Membership = client.post("/swarm/revocations", &request).await?;
-            ctx.show(&membership, || {
-                format!(
-                    "revoked; {} in all",
-                    render::count(membership.revoked.len(), "revocation")
-                )
-            })
-        }
+        SwarmCommand::Revoke { targets } => super::swarm_revoke::revoke(targets, ctx).await,
         SwarmCommand::Task(command) => swarm_task(command, ctx).await,
         SwarmCommand::Show => swarm_show::show(ctx).await,
         SwarmCommand::List => list(ctx),
         SwarmCommand::Leave { forget } => leave(forget, ctx).await,
     }
+}
+
+/// An invitation: read from the named file, or from standard input for `-`, or given directly. The first two
+/// exist because every user of the machine can read a running program's arguments.
+///
+/// # Errors
+/// [`CliError`] if it cannot be read.
+pub fn read_invitation(given: &str) -> Result<String, CliError> {
+    let mut line = String::new();
+    let read = match given {
+        "-" => io::stdin().read_line(&mut line).map(|_| line),
+        link if link.contains("://") => return Ok(link.to_owned()),
+        file => fs::read_to_string(file),
+    };
+    read.map(|text| text.trim().to_owned()).map_err(|error| {
+        CliError::new(
+            format!("cannot read an invitation from {given}: {error}"),
+            format!("give a file that holds the {TICKET_PREFIX}… string, or `-` to paste it"),
+        )
+    })
 }
 
 /// This node's key, created if it does not exist yet.
@@ -243,10 +278,10 @@ fn create(args: CreateArgs, data_dir: &Path) -> Result<KnownSwarm, CliError> {
     if let Some(most) = args.max_members {
         limits.max_members = most;
     }
-    let admission = if args.invited {
-        Admission::Invited
-    } else {
+    let admission = if args.open {
         Admission::Open
+    } else {
+        Admission::Invited
     };
     let genesis = SwarmGenesis::new(
         &args.name,
@@ -304,7 +339,7 @@ pub(crate) fn accept(
     })?;
     if !switch
         && let Some(current) = belongs_to(data_dir)
-        && current.block.id() != ticket.swarm.id()
+        && !leads_to(&ticket, &current)
     {
         return Err(CliError::new(
             format!(
@@ -337,11 +372,18 @@ pub fn accept_again(
 ) -> Result<KnownSwarm, CliError> {
     accept(link, data_dir, passphrase, false, None).or_else(|refusal| {
         let ticket = JoinTicket::parse(link).ok();
-        let leads_here = |current: &KnownSwarm| {
-            ticket.is_some_and(|ticket| ticket.swarm.id() == current.block.id())
-        };
+        let leads_here =
+            |current: &KnownSwarm| ticket.is_some_and(|ticket| leads_to(&ticket, current));
         belongs_to(data_dir).filter(leads_here).ok_or(refusal)
     })
+}
+
+/// Whether `ticket` is for `swarm`. In a swarm without a genesis, each member's tickets have another block.
+fn leads_to(ticket: &JoinTicket, swarm: &KnownSwarm) -> bool {
+    match &ticket.swarm {
+        SwarmRef::Block(block) if !swarm.is_created() => block.network_name() == swarm.network(),
+        other => other.id() == swarm.block.id(),
+    }
 }
 
 /// The swarm this node belongs to, unless it is only configured by name. A damaged swarm file counts as no swarm,
@@ -394,7 +436,7 @@ async fn entered(
     ctx: &Context,
 ) -> anyhow::Result<()> {
     let running = is_running(ctx).await;
-    let left = before.filter(|before| before.block.id() != swarm.block.id());
+    let left = before.filter(|before| before.network() != swarm.network());
     let mut document = described(swarm);
     document["left"] = json!(left.as_ref().map(KnownSwarm::network));
     document["restart_needed"] = json!(running);
@@ -422,6 +464,7 @@ pub(super) fn about(swarm: &KnownSwarm) -> String {
     let admission = match swarm.block.genesis().admission {
         Admission::Open => "open to everybody",
         Admission::Invited => "by invitation",
+        Admission::Approved => "private",
     };
     let key = if swarm.key.is_some() {
         ", with a pre-shared key"
@@ -487,10 +530,15 @@ fn list(ctx: &Context) -> anyhow::Result<()> {
 }
 
 async fn leave(forget: bool, ctx: &Context) -> anyhow::Result<()> {
+    const PART: &str =
+        "to part from the nodes that let this one in, `pagi swarm revoke` their DIDs";
+    if belongs_to(&ctx.data_dir).is_some_and(|swarm| !swarm.is_created()) {
+        ctx.note(&format!("this node stays a member under that name; {PART}"));
+    }
     let left = swarms::leave(&ctx.data_dir, forget)?.ok_or_else(|| {
         CliError::new(
-            "this node belongs to no swarm that was made or joined",
-            "`pagi swarm list` shows those there are",
+            "this node belongs to no swarm that was made or joined by an invitation",
+            PART,
         )
     })?;
     let running = is_running(ctx).await;

@@ -18,10 +18,8 @@ pub async fn show(ctx: &Context) -> anyhow::Result<()> {
         Err(error) if error.status.is_some() => return Err(error.into()),
         Err(_) => None,
     };
-    let next_id = chosen.as_ref().map(|swarm| swarm.block.id().to_string());
-    let restart = running
-        .as_ref()
-        .is_some_and(|running| chosen.is_some() && running.id != next_id);
+    let both = running.as_ref().zip(chosen.as_ref());
+    let restart = both.is_some_and(|(running, chosen)| running.network != chosen.network());
     let document = json!({
         "chosen": chosen.as_ref().map(described),
         "running": running,
@@ -72,7 +70,8 @@ fn members(membership: &Membership) -> String {
         pairs.push(("id", render::clean_line(id)));
     }
     let mut admission = match membership.admission.as_str() {
-        "name" => "whoever uses the name is in".to_owned(),
+        "name" => "open: anybody who uses the name is in".to_owned(),
+        "approved" => "private: by a member's yes or invitation".to_owned(),
         "open" => "open to everybody".to_owned(),
         "invited" => "by invitation".to_owned(),
         other => render::clean_line(other),
@@ -84,8 +83,8 @@ fn members(membership: &Membership) -> String {
     pairs.push(("this node", standing(membership)));
     if membership.id.is_some() {
         pairs.push(("founders", lines(&membership.founders)));
-        pairs.push(("members", lines(&membership.members)));
     }
+    pairs.push(("members", lines(&membership.members)));
     if !membership.revoked.is_empty() {
         pairs.push(("revoked", lines(&membership.revoked)));
     }
@@ -95,7 +94,33 @@ fn members(membership: &Membership) -> String {
     if !membership.refused_by.is_empty() {
         pairs.push(("refused by", render::warn(&refused(&membership.refused_by))));
     }
-    render::fields(&pairs)
+    render::fields(&pairs).trim_end().to_owned() + &strangers(membership)
+}
+
+/// Who wants to join and who is nearby, each as a paragraph that begins with an empty line.
+pub fn strangers(membership: &Membership) -> String {
+    let line = render::clean_line;
+    let mut text = String::new();
+    if !membership.requests.is_empty() {
+        text.push('\n');
+        for request in &membership.requests {
+            let wish = format!(
+                "{} wants to join, with the code {}",
+                line(&request.name),
+                line(&request.code)
+            );
+            text += &format!("\n{} ({})", render::warn(&wish), line(&request.did));
+        }
+        text += "\nAnybody can claim a name. `pagi swarm admit CODE`, with the code on the other machine's \
+                 screen, lets it in; `pagi swarm revoke DID` says no.";
+    }
+    if !membership.nearby.is_empty() {
+        text += "\n\nNodes nearby that are not in your swarm; `pagi up --bootstrap ADDRESS` asks to join one:";
+        for node in &membership.nearby {
+            text += &format!("\n  {}", line(&node.address));
+        }
+    }
+    text
 }
 
 /// A node's membership status. If it is waiting for admission, also the reason and the next step.
@@ -103,10 +128,13 @@ pub fn standing(membership: &Membership) -> String {
     let line = render::clean_line;
     match &membership.waiting {
         None if membership.standing == "open" => "in, as everybody is".to_owned(),
+        None if membership.admission == "approved" && membership.members.len() == 1 => {
+            "a private swarm of its own".to_owned()
+        }
         None => line(&membership.standing),
         Some(waiting) => {
             let paint = match waiting.state.as_str() {
-                "unreached" | "judged" => render::warn,
+                "unreached" | "judged" | "asked" => render::warn,
                 _ => render::bad,
             };
             format!(

@@ -13,7 +13,7 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use pagi_bootstrap::Invitation;
+use pagi_bootstrap::{Admission, Invitation};
 use pagi_bootstrap::{
     BootstrapAddress, JoinTicket, MAX_TICKET_ADDRESSES, SwarmBlock, SwarmKey, SwarmRef,
 };
@@ -69,6 +69,12 @@ impl KnownSwarm {
     #[must_use]
     pub fn network(&self) -> String {
         self.block.network_name()
+    }
+
+    /// Whether the swarm has a genesis and founders. If not, it is a name alone, and a member invited this node.
+    #[must_use]
+    pub fn is_created(&self) -> bool {
+        self.block.genesis().admission != Admission::Approved
     }
 
     fn ticket(&self) -> JoinTicket {
@@ -413,7 +419,7 @@ fn sync(dir: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use pagi_bootstrap::{Admission, SwarmGenesis, SwarmLimits};
+    use pagi_bootstrap::{SwarmGenesis, SwarmLimits};
     use pagi_messages::SigningIdentity;
 
     use super::*;

@@ -34,6 +34,8 @@ fn every_command_of_the_manual_parses() {
         "swarm create crew --invited --psk --max-members 9",
         "swarm invite --expires 7d --uses 2",
         "swarm invite",
+        "swarm admit 7K3MQ-9XD2F",
+        "up --open",
         "swarm join pagi://join/x",
         "swarm revoke did:key:z bafy",
         "swarm show",

@@ -34,6 +34,11 @@ use crate::{
 /// The prototype's ports, bound with `--compat-ports`.
 const COMPAT_PORTS: [u16; 10] = [8000, 8002, 8003, 8004, 8005, 8006, 8007, 8008, 8010, 8083];
 
+/// What an open swarm means, for its user.
+const OPEN_MEANS: &str = "anybody who can reach this node may join without a yes. They see your twins' names, \
+    can write to them, change the shared playbook and fetch files whose id they know. They stay members until \
+    `pagi swarm revoke`.";
+
 /// The exit code after a second stop signal: that of a program ended by Ctrl-C.
 const AT_ONCE: i32 = 130;
 
@@ -63,7 +68,7 @@ pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
         && Launch::of_this_process() == Launch::First
     {
         let source = args.passphrase.source();
-        let link = invitation(link)?;
+        let link = pagi_cli::read_invitation(link)?;
         let joined = pagi_cli::accept_again(&link, &ctx.data_dir, &source)?;
         ctx.note(&format!("joining {}", joined.block.genesis().name));
     }
@@ -133,22 +138,6 @@ pub async fn run(args: RunArgs, ctx: &Context, up: bool) -> anyhow::Result<()> {
 async fn offer_model(ctx: &Context) -> Infallible {
     pagi_cli::offer_model(ctx).await;
     std::future::pending().await
-}
-
-/// The invitation: given directly, or read from the named file, or from standard input for `-`. The latter two
-/// exist because every user of the machine can read a running program's arguments.
-fn invitation(given: &str) -> Result<String, CliError> {
-    let read = match given {
-        "-" => io::read_to_string(io::stdin()),
-        link if link.starts_with("pagi://") => return Ok(link.to_owned()),
-        file => fs::read_to_string(file),
-    };
-    read.map(|text| text.trim().to_owned()).map_err(|error| {
-        CliError::new(
-            format!("cannot read an invitation from {given}: {error}"),
-            "give --join the pagi://join/… string, a file that holds it, or `-` to type it in",
-        )
-    })
 }
 
 /// Returns the startup error, unless `dir` is out of space: then waits for space and restarts.
@@ -349,8 +338,15 @@ fn greeting(ready: &Ready, info: &NodeInfo, membership: &Membership, pagi: &str)
         line("swarm id", id);
     }
     if membership.standing == "waiting" {
-        let next = format!("waiting to be let in; `{pagi} swarm status` says how far that is");
+        let next = format!("waiting to be let in; `{pagi} status` says how far that is");
         line("standing", &next);
+    }
+    match membership.admission.as_str() {
+        "name" | "open" => line("OPEN", OPEN_MEANS),
+        _ => line(
+            "private",
+            "nobody else gets in without a yes or an invitation",
+        ),
     }
     for address in &ready.listen {
         line("listening", address);
@@ -388,12 +384,18 @@ fn what_next(ready: &Ready, pagi: &str) -> String {
             "The node can be reached from this machine only: it listens on no other address.\n"
                 .to_owned()
         }
-        (Some(_), Some(_)) => format!(
+        (Some(address), Some(_)) => format!(
             "Another machine joins with:\n  \
-             pagi swarm join …    with what `{pagi} swarm invite` prints here\n"
+             pagi up --join FILE    where FILE holds what `{pagi} swarm invite` prints here\n\
+             or, if this node is a founder and the swarm has no secret key, asks to join with:\n  \
+             pagi up --bootstrap {address}\n"
         ),
         (Some(address), None) => {
-            format!("Another machine joins with:\n  pagi up --bootstrap {address}\n")
+            let name = match ready.swarm.as_str() {
+                pagi_messages::wire::DEFAULT_SWARM => String::new(),
+                name => format!(" --swarm {name}"),
+            };
+            format!("Another machine asks to join with:\n  pagi up{name} --bootstrap {address}\n")
         }
     };
     text.push_str(&joining);

@@ -62,6 +62,7 @@ event_types! {
     TaskBroadcast => "task_broadcast", "Work was offered to the swarm.";
     TwinOnline => "twin_online", "A twin announced itself.";
     NodeLeft => "node_left", "Another node of the swarm is no longer heard.";
+    JoinRequested => "join_requested", "A node asks to join the swarm.";
     ScheduleChanged => "schedule_changed", "A schedule was added, paused, resumed or removed.";
     ScheduleRan => "schedule_ran", "A run of a schedule has its result.";
 }

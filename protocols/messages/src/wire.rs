@@ -107,6 +107,8 @@ pub mod domain {
     pub const ADMITTANCE: &str = "swarm-admittance/1";
     /// `pagi_bootstrap::Revocation`: takes back an invitation, a delegation or a membership.
     pub const REVOCATION: &str = "swarm-revocation/1";
+    /// `pagi_bootstrap::Statement`: whom a member of a swarm without a genesis let in, joined or put out.
+    pub const ROSTER: &str = "swarm-roster/1";
 }
 
 /// The kinds of private requests. Each starts with the name of its kind and a zero byte; the rest is its body.

@@ -147,11 +147,13 @@ status_is() {
 
 # ---- nodes of the product ----
 
-# pagi_node NAME HOST LISTEN ARGUMENTS...: starts one in $work/NAME, with a control port if CONTROL names one.
+# pagi_node NAME HOST LISTEN ARGUMENTS...: starts one in $work/NAME, with a control port if CONTROL names one,
+# and as another user if RUN_AS is a user id.
 pagi_node() {
   local name=$1 host=$2 listen=$3 control=${CONTROL:+--control=$CONTROL}
   shift 3
-  ip netns exec "$host" "$PAGI" run ${PAGI_FLAGS:-} --json "${control:---no-control-tcp}" --data-dir "$work/$name" \
+  ip netns exec "$host" ${RUN_AS:+setpriv --reuid "$RUN_AS" --regid "$RUN_AS" --clear-groups} \
+    "$PAGI" run ${PAGI_FLAGS:-} --json "${control:---no-control-tcp}" --data-dir "$work/$name" \
     --listen "$listen" "$@" >"$work/$name.out" 2>"$work/$name.log" &
   pids+=($!)
   until_ok 60 "$name is up" pagi "$name" status

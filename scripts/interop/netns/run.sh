@@ -3,7 +3,7 @@
 # multicast, loss and delay, a partition. All of it lives in network namespaces inside a namespace of
 # its own, so nothing leaves this machine, nothing of it is changed, and all is gone at the end.
 #
-#   scripts/interop/netns/run.sh [relay|punch|cut|lans|lans_relayed|upnp|mdns|loss|partition|lending|lending_relayed]...
+#   scripts/interop/netns/run.sh [relay|punch|cut|lans|lans_relayed|upnp|mdns|joining|loss|partition|lending|lending_relayed]...
 #
 # The first three run the network room alone, by its example program; the others run `pagi`. Default:
 # all. Each ends with one line; those of `pagi` must end in one swarm: every node knows the same twins
@@ -23,7 +23,7 @@ skip() {
 
 if [ -z "${PAGI_NETNS_INSIDE:-}" ]; then
   [ "$(id -u)" = 0 ] || skip "network namespaces need root"
-  for tool in ip jq python3 unshare mount; do
+  for tool in ip jq python3 unshare setpriv mount; do
     command -v "$tool" >/dev/null || skip "$tool is missing (Debian: iproute2 jq python3 util-linux)"
   done
   unshare --net --mount true 2>/dev/null || skip "this machine allows no network namespaces"
@@ -50,7 +50,7 @@ ip link set lo up
 . "$here/lib.sh"
 . "$here/scenarios.sh"
 
-[ $# -gt 0 ] || set -- relay punch cut lans lans_relayed upnp mdns loss partition lending lending_relayed
+[ $# -gt 0 ] || set -- relay punch cut lans lans_relayed upnp mdns joining loss partition lending lending_relayed
 failed=0
 for name in "$@"; do
   case $name in

@@ -85,7 +85,7 @@ lans() {
   router nat2 wan0 203.0.113.2/24 lan2 192.168.2.1/24
   host a lan1 192.168.1.11/24 192.168.1.1
   host b lan2 192.168.2.11/24 192.168.2.1
-  pagi_node relay relay /ip4/203.0.113.10/tcp/4011 --no-mdns --relay-server
+  pagi_node relay relay /ip4/203.0.113.10/tcp/4011 --no-mdns --relay-server --open
   local boot name old file cid did done
   boot=$(address_of relay)
   for name in a b; do
@@ -140,7 +140,7 @@ scenario_upnp() {
   ip netns exec gate python3 "$here/gateway.py" 192.168.1.1 11.0.0.1 >"$work/gateway.log" 2>&1 &
   pids+=($!)
   until_ok 10 "the router listens" grep -q listening "$work/gateway.log"
-  pagi_node a a /ip4/0.0.0.0/tcp/4011 --no-mdns --no-relay --upnp
+  pagi_node a a /ip4/0.0.0.0/tcp/4011 --no-mdns --no-relay --upnp --open
   until_ok 60 "a is to be found at its router's address" eval \
     'pagi a peers network | jq -e ".external_addrs | any(startswith(\"/ip4/11.0.0.1/tcp/4011/\"))"'
   pagi_node b b /ip4/11.0.0.9/tcp/4011 --no-mdns --no-relay \
@@ -154,13 +154,13 @@ scenario_upnp() {
   until_ok 60 "one swarm" one_swarm "$old" 3 a b
 }
 
-# A local network without a word of configuration.
+# Open nodes on a local network, without an address of each other.
 scenario_mdns() {
   bridge lan0
   local names=(m1 m2 m3) n=1 old cid
   for name in "${names[@]}"; do
     host "$name" lan0 "192.168.7.$n/24"
-    pagi_node "$name" "$name" /ip4/0.0.0.0/tcp/4011
+    pagi_node "$name" "$name" /ip4/0.0.0.0/tcp/4011 --open
     twin "$name" >/dev/null
     n=$((n + 1))
   done
@@ -171,6 +171,72 @@ scenario_mdns() {
   cid=$(ask m2 "$HEALTH")
   until_ok 90 "all have the lesson" merged "$cid" "${names[@]}"
   until_ok 60 "one swarm" one_swarm "$old" 4 "${names[@]}"
+}
+
+# Fresh nodes of two users on a local network, and at last a copy of one of them on a third machine.
+scenario_joining() {
+  bridge lan0
+  host ann lan0 192.168.7.1/24
+  host bob lan0 192.168.7.2/24
+  host copy lan0 192.168.7.3/24
+  local -A user=([ann]=61001 [bob]=61002 [copy]=61001) pid
+  local name old lesson block code
+  # The users may not be allowed into the folder that the program was built in.
+  chmod 755 "$work" && touch "$work/pagi" && mount --bind "$PAGI" "$work/pagi"
+  trap 'umount -l "$work/pagi"; finish' EXIT
+  PAGI=$work/pagi
+  start() {
+    mkdir -p "$work/$1" && chown -R "${user[$1]}" "$work/$1"
+    USER=$1 RUN_AS=${user[$1]} pagi_node "$1" "$1" /ip4/0.0.0.0/tcp/4011 "${@:2}"
+    pid[$1]=${pids[-1]}
+  }
+  stop() { kill "${pid[$1]}" && wait "${pid[$1]}"; }
+  shows() { pagi "$1" status | jq -e "$2"; }
+  has_block() { pagi bob ipfs get "$block" --timeout 3 | grep -q 'of ann'; }
+  nothing_passed() {
+    if has_block 2>/dev/null || merged "$lesson" bob; then return 1; fi
+    [ "$(pagi bob events | grep -c -e of-ann -e "$lesson")" = 0 ]
+    for name in ann bob; do
+      shows "$name" '(.swarm.nodes | length) == 1 and all(.swarm.twins[]; .local)' >/dev/null
+    done
+    echo "     no twin, lesson, event or block has passed"
+  }
+
+  for name in ann bob; do start "$name" && twin "$name" >/dev/null; done
+  old=$(head_of ann)
+  lesson=$(ask ann "$HEALTH")
+  until_ok 60 "ann has her lesson" merged "$lesson" ann
+  echo '{"secret": "of ann"}' >"$work/document.json"
+  block=$(pagi ann ipfs put "$work/document.json" | jq -r .cid)
+  for name in ann bob; do
+    until_ok 60 "$name sees a node nearby" shows "$name" '.membership.nearby | length == 1'
+  done
+  nothing_passed
+
+  stop bob && start bob --bootstrap "$(address_of ann)"
+  until_ok 60 "bob shows a code" shows bob .membership.waiting.code
+  code=$(pagi bob status | jq -r .membership.waiting.code)
+  until_ok 10 "ann shows it too" shows ann \
+    ".membership.requests[0] | .code == \"$code\" and (.name | startswith(\"bob@\"))"
+  nothing_passed
+  pagi ann swarm admit "$code" >/dev/null
+  until_ok 90 "one swarm" one_swarm "$old" 3 ann bob
+  until_ok 30 "bob has the block" has_block
+
+  for name in ann bob; do
+    stop "$name"
+    ip -n "$name" addr flush dev eth0
+    ip -n "$name" addr add "192.168.7.$((${user[$name]} - 60900))/24" dev eth0
+    ip -n "$name" route replace 224.0.0.0/4 dev eth0
+  done
+  cp -r "$work/ann" "$work/copy"
+  for name in ann bob; do start "$name"; done
+  lesson=$(ask bob "$SUM")
+  until_ok 90 "both have a new lesson, at new addresses" merged "$lesson" ann bob
+  until_ok 90 "one swarm" one_swarm "$old" 4 ann bob
+
+  stop bob && start copy
+  for name in ann copy; do until_ok 60 "$name notices the other" shows "$name" .node.copy_at; done
 }
 
 # five: five nodes of the product on one switch; all know the first.
@@ -185,11 +251,11 @@ five() {
 }
 
 start_five() {
-  local boot=()
+  local boot=(--open)
   for name in "${nodes[@]}"; do
     pagi_node "$name" "$name" "/ip4/192.168.8.${name#n}/tcp/4011" --no-mdns "${boot[@]}"
     twin "$name" >/dev/null
-    [ ${#boot[@]} -gt 0 ] || boot=(--bootstrap "$(address_of n1)")
+    boot=(--bootstrap "$(address_of n1)")
   done
 }
 
@@ -254,7 +320,7 @@ scenario_cut() {
 lending() {
   bridge wan0
   host relay wan0 203.0.113.10/24
-  pagi_node relay relay /ip4/203.0.113.10/tcp/4011 --no-mdns --relay-server
+  pagi_node relay relay /ip4/203.0.113.10/tcp/4011 --no-mdns --relay-server --open
   local boot name number=0 model=${MODEL:-stand-in}
   boot=$(address_of relay)
   for name in laptop spare desk; do
@@ -295,7 +361,7 @@ scenario_lending_relayed() {
 scenario_agents() {
   bridge wan0
   host relay wan0 203.0.113.10/24
-  pagi_node relay relay /ip4/203.0.113.10/tcp/4011 --no-mdns --relay-server
+  pagi_node relay relay /ip4/203.0.113.10/tcp/4011 --no-mdns --relay-server --open
   local boot name number=0 token twin started
   boot=$(address_of relay)
   for name in home far; do

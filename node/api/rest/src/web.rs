@@ -20,7 +20,7 @@ macro_rules! files {
 pub(crate) fn routes(for_phones: bool) -> impl Iterator<Item = (&'static str, MethodRouter<Api>)> {
     let files = files!("style.css" "icon.svg" "app.js" "api.js" "dom.js" "talk.js" "approvals.js" "schedules.js"
         "memory.js" "tools.js" "swarm.js" "playbook.js" "messages.js" "settings.js" "usage.js" "access.js"
-        "offer.js" "app.webmanifest" "icon-192.png" "icon-512.png");
+        "offer.js" "joining.js" "app.webmanifest" "icon-192.png" "icon-512.png");
     let files = files
         .into_iter()
         .chain([("/", include_bytes!("../web/index.html").as_slice())]);

@@ -3,6 +3,7 @@
 import { AWAY, ON_PHONE, follow, get, logIn, may, on, readsAll, state, twinName, url } from './api.js';
 import { capital, count, field, fill, form, h, input, option, problem, prose, say, set, submit, svg } from './dom.js';
 import approvals, { waitingCalls } from './approvals.js';
+import { joinCards, loadJoinRequests } from './joining.js';
 import memory from './memory.js';
 import messages from './messages.js';
 import { loadOffer, offerCard } from './offer.js';
@@ -51,7 +52,7 @@ function route() {
   if (page === made.get(key)) return;
   page = made.get(key);
   main.ariaBusy = 'true';
-  fill(main, h('header', set(h('h1', page.title), { tabindex: -1 }), h('p', page.lead)), name === names[0] && offerCard(), page.view);
+  fill(main, h('header', set(h('h1', page.title), { tabindex: -1 }), h('p', page.lead)), joinCards, name === names[0] && offerCard(), page.view);
   for (const a of $('nav').children) a.ariaCurrent = a.hash === `#/${name}` ? 'page' : null;
   scrollTo(0, 0);
   if (document.activeElement !== $('#twin')) $('h1').focus({ preventScroll: true });
@@ -96,7 +97,7 @@ async function refresh(whole = true) {
   reading = true;
   try {
     if (whole) await loadFrame();
-    await Promise.all([page?.load?.(), whole && loadUnread(), whole && loadOffer()]);
+    await Promise.all([page?.load?.(), whole && loadUnread(), whole && loadOffer(), loadJoinRequests()]);
     const stopped = state.twins.find(twin => twin.twin_id === state.twin)?.stopped;
     if (link === 'live') notify(stopped && { title: 'This twin is stopped', detail: stopped, next: 'See `pagi resume --help`.' });
   } catch (error) {
@@ -140,14 +141,14 @@ on('changed', () => refresh());
 on('event', event => {
   page?.hear?.(event);
   const matters = event.source === 'approvals' || page?.events?.test(event.event_type)
-    || /twin_registered|twin_state|didcomm|schedule_ran/.test(event.event_type);
+    || /twin_registered|twin_state|didcomm|schedule_ran|join_requested/.test(event.event_type);
   // Events come in bursts.
   if (matters) soon ??= setTimeout(() => { soon = null; refresh(); }, 300);
 });
 // No event tells of a peer that left, or of a call that expired or was refused elsewhere.
 setInterval(() => {
   const whole = waiting > 0 || $('#notice').hasChildNodes();
-  if (whole || page?.poll) refresh(whole);
+  if (whole || page?.poll || !joinCards.hidden) refresh(whole);
 }, 8000);
 
 function navigate() {

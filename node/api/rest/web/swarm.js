@@ -1,6 +1,6 @@
 // The swarm as this node sees it: a picture, and the same in words.
 import { get, may, post } from './api.js';
-import { ask, badge, button, count, details, facts, field, h, list, meta, prose, row, section, set, short, stat, svg, time } from './dom.js';
+import { ask, badge, button, count, details, exact, facts, field, h, list, meta, prose, row, section, set, short, stat, svg, time } from './dom.js';
 
 const REACH = { here: 'This node', direct: 'Direct', relayed: 'Through a relay', heard: 'Heard through others' };
 const TRAFFIC = new Map([
@@ -61,14 +61,13 @@ const nodeRow = node => h('', details(
 
 async function invite() {
   const [{ admission }, { name, node }] = await Promise.all([get('/swarm/members'), get('/swarm')]);
-  // A swarm that is only a name has no invitations: an address is enough.
-  const { link, secret, expires_at: until } = admission === 'name' ? {} : await post('/swarm/invitations');
+  // A swarm that is only a name needs no secret: an address is enough.
+  const { link, secret, expires_at: until } = ['name', 'approved'].includes(admission) ? {} : await post('/swarm/invitations');
   const address = node.listen.find(one => !/^\/ip(4\/127\.|6\/::1\/)/.test(one)) ?? node.listen[0];
-  const options = link ? `--join '${link}'` : `--swarm '${name}' --bootstrap ${address}`;
-  const command = set(h('textarea', `pagi up ${options}`), { readonly: true, rows: 6 });
-  ask('Invite a machine', [field('Run this on the other machine', command),
-    meta(secret && 'Whoever reads this can join', until && `Valid until ${time(until)}`)],
-  'Copy', () => { command.select(); return navigator.clipboard?.writeText(command.value) ?? document.execCommand('copy'); });
+  const text = set(h('textarea', link ?? `pagi up --swarm '${name}' --bootstrap ${address}`), { readonly: true, rows: 6 });
+  ask('Invite a machine', [field(link ? prose('Run `pagi up --join -` on the other machine, and paste this') : 'Run this on the other machine', text),
+    meta(admission === 'approved' && 'Its request to join then shows here', secret && 'Whoever reads this can join', until && `Valid until ${time(until)}`)],
+  'Copy', () => { text.select(); return navigator.clipboard?.writeText(text.value) ?? document.execCommand('copy'); });
 }
 
 export default function swarm() {
@@ -76,10 +75,12 @@ export default function swarm() {
   const door = list('', ({ reason, next }) => h('p.warning', `This node is not in yet: ${reason}. `, prose(next)));
   const traffic = list('.rows', ({ what, who, ts }) => row(what, meta(who, time(ts))),
     meta('Quiet so far. Messages, lessons and tasks show here as they travel.'));
+  const nearby = list('', found => section('Nearby, not in your swarm',
+    meta(prose('`pagi up --bootstrap ADDRESS` asks to join one.')), found.map(node => h('p', exact(node.address)))));
   let twins = [], heard = [];
   return {
     lead: 'The machines that learn and work together.',
-    view: [door, numbers, map, h('section', row(h('h2', 'Nodes'), may('admin') && button('Invite a machine', invite)), nodes), section('Live', traffic)],
+    view: [door, numbers, map, h('section', row(h('h2', 'Nodes'), may('admin') && button('Invite a machine', invite)), nodes), nearby, section('Live', traffic)],
     events: /twin_online|mo_elected/,
     poll: true,
     hear({ event_type: type, payload, subject, seq, ts }) {
@@ -98,6 +99,7 @@ export default function swarm() {
       const all = nodesOf(view, peers);
       twins = view.twins;
       door.show(members.waiting ? [members.waiting] : []);
+      nearby.show(members.nearby.length ? [members.nearby] : []);
       numbers.show([['Swarm', view.name], ['Nodes', all.length], ['Twins', twins.length],
         ['Gossip in / out', `${view.stats.received} / ${view.stats.published}`]]);
       map.show([all]);

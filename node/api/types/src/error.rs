@@ -134,8 +134,6 @@ pub enum Code {
     Conflict,
     /// Only the node that is Master Orchestrator can do it.
     OrchestratorOnly,
-    /// The swarm is a name alone, which anybody may use: it has no invitations and no members.
-    OpenSwarm,
     /// The tool belongs to the node or to a plugin, and goes with it.
     FixedTool,
     TooLarge,
@@ -192,7 +190,6 @@ impl Code {
             }
             Self::NotFound => "check the name; `pagi status` shows which node answers",
             Self::OrchestratorOnly => "run it on the node that `pagi mo status` names",
-            Self::OpenSwarm => "`pagi swarm create NAME --invited`, then start the node again",
             Self::FixedTool => "`pagi tool list` shows where each comes from",
             Self::Conflict => "look at the current state first: `pagi status`",
             Self::TooLarge => "send less at once",
@@ -233,9 +230,6 @@ pub enum ApiError {
     /// Only the Master Orchestrator can do it. 409.
     #[error("{0}")]
     OrchestratorOnly(String),
-    /// The swarm is a name alone. 409.
-    #[error("{0}")]
-    OpenSwarm(String),
     /// A tool of the node or of a plugin. 409.
     #[error("{0}")]
     FixedTool(String),
@@ -321,10 +315,7 @@ impl ApiError {
             Self::Unauthorized(_) => 401,
             Self::Forbidden(_) | Self::FoundersOnly(_) | Self::Stopped { .. } => 403,
             Self::NotFound { .. } => 404,
-            Self::Conflict(_)
-            | Self::OrchestratorOnly(_)
-            | Self::OpenSwarm(_)
-            | Self::FixedTool(_) => 409,
+            Self::Conflict(_) | Self::OrchestratorOnly(_) | Self::FixedTool(_) => 409,
             Self::TooLarge(_) => 413,
             Self::Invalid { .. } => 422,
             Self::TooMany(_) => 429,
@@ -343,7 +334,6 @@ impl ApiError {
             Self::Stopped { .. } => Code::SwarmStopped,
             Self::FoundersOnly(_) => Code::FoundersOnly,
             Self::OrchestratorOnly(_) => Code::OrchestratorOnly,
-            Self::OpenSwarm(_) => Code::OpenSwarm,
             Self::FixedTool(_) => Code::FixedTool,
             Self::Advised { error, .. } => error.code(),
             _ => Code::of_status(self.status()),

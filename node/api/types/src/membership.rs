@@ -13,7 +13,8 @@ pub struct Membership {
     /// The CID of its genesis; absent for a swarm that is a name alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// Who may join: `name` (whoever uses the name), `open` or `invited`.
+    /// Who may join. Without a genesis: `approved` (those whom a member lets in) or `name` (anybody who uses the
+    /// name). With one: `invited` or `open`.
     pub admission: String,
     /// Whether talking to its nodes takes a pre-shared key.
     pub pre_shared_key: bool,
@@ -21,9 +22,9 @@ pub struct Membership {
     pub founders: Vec<String>,
     /// Whether this node is in: `founder`, `member`, `open` or `waiting`.
     pub standing: String,
-    /// DIDs of the members known here, founders first; empty where everybody is one.
+    /// DIDs of the members known here, founders first. Where everybody is one, not all are listed.
     pub members: Vec<String>,
-    /// What founders took back: DIDs, and CIDs of invitations and delegations.
+    /// What was revoked: DIDs, and CIDs of invitations and delegations.
     pub revoked: Vec<String>,
     /// Nodes this one did not let in, latest first.
     pub refused: Vec<RefusedNode>,
@@ -32,18 +33,61 @@ pub struct Membership {
     /// Why this node is not in yet; absent where it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<Waiting>,
+    /// Nodes that ask to join: 64 at most.
+    #[serde(default)]
+    pub requests: Vec<JoinRequest>,
+    /// Nodes of other users that were met in the last hour, as on the local network: 16 at most.
+    #[serde(default)]
+    pub nearby: Vec<NearbyNode>,
+}
+
+/// A node that asks to join.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct JoinRequest {
+    /// Its DID.
+    pub did: String,
+    /// What it calls itself, usually `user@machine`. Nothing proves it.
+    pub name: String,
+    /// The code that its own screen shows too, such as `7K3MQ-9XD2F`.
+    pub code: String,
+}
+
+/// A node that is not a member and does not ask to join.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct NearbyNode {
+    /// Its DID.
+    pub did: String,
+    /// The multiaddr for `--bootstrap`, with which this node would ask to join it.
+    pub address: String,
+}
+
+/// `POST /swarm/admissions`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct NewAdmission {
+    /// The code of a request to join, or a node's DID.
+    pub node: String,
+}
+
+/// A node that was let in.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct Admitted {
+    /// Its DID.
+    pub did: String,
 }
 
 /// Why a node waits at the door of its swarm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Waiting {
     /// `unreached` (no member was reached yet), `judged` (one was, and has not answered yet),
-    /// `refused`, `expired`, `uninvited`, or `put_out`.
+    /// `asked` (its user has yet to say yes), `other_swarm`, `refused`, `expired`, `uninvited`, or `put_out`.
     pub state: String,
     /// What it waits for, or why it is not let in.
     pub reason: String,
     /// What to do about it.
     pub next: String,
+    /// The code that the asked node shows too; present in the state `asked`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
 }
 
 /// A node that was refused, or that refused.

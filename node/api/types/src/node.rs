@@ -214,6 +214,8 @@ pub trait Node: crate::trust::Trust + crate::daily::Daily + ToolAccess + 'static
     async fn membership(&self) -> Result<Membership, ApiError>;
     /// Invites a newcomer.
     async fn invite(&self, request: NewInvitation) -> Result<InvitationView, ApiError>;
+    /// Lets a node in for good.
+    async fn admit(&self, request: NewAdmission) -> Result<Admitted, ApiError>;
     /// Takes invitations back, or puts members out.
     async fn revoke(&self, request: NewRevocation) -> Result<Membership, ApiError>;
     /// How the node is reached, whom it keeps away, and its limits.

@@ -53,6 +53,9 @@ pub struct NodeInfo {
     /// The DID of a node that has lately met another process with this node's key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_seen_by: Option<String>,
+    /// The multiaddr at which this node itself has lately met another process with its key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_at: Option<String>,
     /// Why the Git repository of `[hive.git]` was not read or written the last time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub git_error: Option<String>,

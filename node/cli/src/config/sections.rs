@@ -82,6 +82,8 @@ pub struct NodeSection {
     pub listen: Vec<String>,
     /// Multiaddrs to dial first.
     pub bootstrap: Vec<String>,
+    /// Let anybody join without a yes.
+    pub open: bool,
     /// Look for nodes on the local network.
     pub mdns: bool,
     /// `HOST:PORT` of the control API; empty for the unix socket alone.
@@ -111,6 +113,7 @@ impl Default for NodeSection {
                 "/ip6/::/udp/4011/quic-v1".to_owned(),
             ],
             bootstrap: Vec::new(),
+            open: false,
             mdns: true,
             control: "127.0.0.1:8006".to_owned(),
             compat_ports: false,

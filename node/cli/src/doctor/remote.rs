@@ -11,7 +11,13 @@ use pagi_api::{
 use tokio::{net::TcpStream, time::timeout};
 
 use super::Check;
-use crate::{CliError, client::Client, launch::is_loopback, render, status::SET_THE_CLOCK};
+use crate::{
+    CliError,
+    client::Client,
+    launch::is_loopback,
+    render,
+    status::{SET_THE_CLOCK, STOP_THE_COPY, copy},
+};
 
 /// Timeout for one response. A slower node counts as unhealthy.
 const ANSWER: Duration = Duration::from_secs(20);
@@ -25,6 +31,15 @@ pub(super) async fn checks(client: &Client) -> Vec<Check> {
         Err(error) => return vec![Check::fail("node", error.cause, error.next)],
     };
     let up = render::seconds(node.uptime_s);
+    let membership: Result<Membership, _> = get(client, "/swarm/members").await;
+    // A node that has answered is reached, though it is no peer before its user's yes.
+    let waiting = membership
+        .as_ref()
+        .ok()
+        .and_then(|one| one.waiting.as_ref());
+    let answered = waiting.is_some_and(|waiting| waiting.state == "asked");
+    // Only a warning, because the evidence may be a single other node's report.
+    let copy = copy(&node).map(|found| Check::warn("identity", found, STOP_THE_COPY));
     let mut checks = vec![
         Check::ok("node", format!("answers at {}, up {up}", client.place())),
         version(&node.version, env!("CARGO_PKG_VERSION")),
@@ -32,12 +47,12 @@ pub(super) async fn checks(client: &Client) -> Vec<Check> {
         halted(node.stopped.as_deref()),
         clock(node.clock),
         listening(&node.listen),
-        peers(node.peers, !node.bootstrap.is_empty()),
     ];
-    checks.extend(node.copy_seen_by.as_deref().map(copy));
     checks.extend(super::budgets::checks(&node.disk));
+    checks.extend((!answered).then(|| peers(node.peers, !node.bootstrap.is_empty())));
+    checks.extend(copy);
     checks.extend(node.git_error.as_deref().map(git));
-    checks.push(match get(client, "/swarm/members").await {
+    checks.push(match membership {
         Ok(membership) => swarm(&membership),
         Err(error) => Check::fail("swarm", error.cause, error.next),
     });
@@ -117,15 +132,6 @@ fn clock(difference: Option<String>) -> Check {
     }
 }
 
-/// Only a warning, because the evidence is a single other node's report.
-fn copy(witness: &str) -> Check {
-    Check::warn(
-        "identity",
-        format!("{witness} reports a second node with the same key as this one"),
-        "if you run a copy of this data directory, stop it; a node of its own starts with an empty one",
-    )
-}
-
 /// Only a warning, because the swarm learns without the Git remote too.
 fn git(error: &str) -> Check {
     Check::warn(
@@ -178,7 +184,7 @@ fn swarm(membership: &Membership) -> Check {
         let cause = format!("not in {name} yet: {}", waiting.reason);
         let next = waiting.next.clone();
         return match waiting.state.as_str() {
-            "unreached" | "judged" => Check::warn(NAME, cause, next),
+            "unreached" | "judged" | "asked" => Check::warn(NAME, cause, next),
             _ => Check::fail(NAME, cause, next),
         };
     }
@@ -189,7 +195,7 @@ fn swarm(membership: &Membership) -> Check {
                 "{} does not let this node in: {}",
                 refused.did, refused.reason
             ),
-            "ask a founder for an invitation and `pagi swarm join` with it",
+            "ask its user to let this node in, or for an invitation",
         ),
         (standing, None) => Check::ok(NAME, format!("{name}, {standing}")),
     }

@@ -428,6 +428,11 @@ impl Node for PagiNode {
         Ok(invitation)
     }
 
+    async fn admit(&self, request: NewAdmission) -> Result<Admitted, ApiError> {
+        let did = self.gate.admit(request.node).await?.to_string();
+        Ok(Admitted { did })
+    }
+
     async fn revoke(&self, request: NewRevocation) -> Result<Membership, ApiError> {
         let named = targets(&request.targets)?;
         let detail = json!({"targets": format!("{named:?}")});

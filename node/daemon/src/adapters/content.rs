@@ -59,7 +59,8 @@ impl ContentNode {
         let ContentError::Unavailable { cid } = &error else {
             return content_error(error);
         };
-        let peers = self.swarm.peers().await.unwrap_or_default();
+        let mut peers = self.swarm.peers().await.unwrap_or_default();
+        peers.retain(|peer| peer.admitted || !peer.member);
         let mut names: Vec<&str> = peers.iter().map(|peer| peer.peer_id.as_str()).collect();
         let more = names.len().saturating_sub(NAMED);
         names.truncate(NAMED);

@@ -7,12 +7,12 @@ use pagi_api::now_ms;
 use pagi_hive::{Hive, Judgement, inbox, ports::Topic};
 use pagi_lending::Lender;
 use pagi_mail::{Mail, MailboxClient, MailboxServer};
-use pagi_membership::{Copies, Gate};
+use pagi_membership::{Copies, Gate, GateEvent};
 use pagi_messages::{Did, Request};
 use pagi_swarm::{GossipMessage, Inbound, InboundRequest, PeerEvent};
 use pagi_work::Work;
 use tokio::{
-    sync::{Notify, mpsc},
+    sync::{Notify, broadcast, mpsc},
     task::JoinHandle,
 };
 
@@ -76,7 +76,7 @@ pub fn deliver(inbound: Inbound, rooms: Arc<Rooms>) -> Vec<JoinHandle<()>> {
         pagi_api::spawn(rooms.clone().vote(voting)),
         pagi_api::spawn(votes::count(network, hive, cast)),
         pagi_api::spawn(rooms.clone().read(reading)),
-        pagi_api::spawn(rooms.clone().watch(peers)),
+        pagi_api::spawn(rooms.clone().watch(peers, rooms.gate.events())),
         pagi_api::spawn(rooms.serve(requests, ballots)),
     ]
 }
@@ -137,19 +137,29 @@ impl Rooms {
     }
 
     /// Forwards peer events to the components that need them.
-    async fn watch(self: Arc<Self>, mut peers: mpsc::Receiver<PeerEvent>) {
-        while let Some(event) = peers.recv().await {
-            match event {
-                PeerEvent::Connected { peer_id, .. } => {
-                    tracing::info!(peer_id, "peer connected");
-                    self.came.notify_one();
-                    self.copies.peer_came.notify_one();
-                    self.collector.wake.notify_one();
-                    self.gate.arrived(&peer_id).await;
-                    self.network.log.peer(&peer_id, true).await;
-                    let board = self.board.clone();
-                    pagi_api::spawn(async move { board.ask(&peer_id).await });
+    async fn watch(
+        self: Arc<Self>,
+        mut peers: mpsc::Receiver<PeerEvent>,
+        mut gate: broadcast::Receiver<GateEvent>,
+    ) {
+        loop {
+            let event = tokio::select! {
+                event = peers.recv() => event,
+                event = gate.recv() => {
+                    if let Ok(GateEvent::Admitted(peer_id)) = event {
+                        self.admitted(peer_id).await;
+                    }
+                    continue;
                 }
+            };
+            let Some(event) = event else { return };
+            match event {
+                PeerEvent::Connected { peer_id, addrs, .. } => {
+                    tracing::info!(peer_id, "peer connected");
+                    self.gate.arrived(&peer_id, &addrs).await;
+                    self.meet(peer_id).await;
+                }
+                PeerEvent::Foreign { peer_id, swarm } => self.gate.foreign(&peer_id, swarm).await,
                 PeerEvent::Subscribed { topic, peer_id } if self.gate.has_peer(&peer_id) => {
                     if topic == self.network.topics.coordination {
                         self.hive.peer_listens();
@@ -171,6 +181,24 @@ impl Rooms {
                 _ => {}
             }
         }
+    }
+
+    /// Begins the exchange with a peer that was let in after it had connected, unless it has gone since.
+    async fn admitted(&self, peer_id: String) {
+        if self.board.let_in().await.contains(&peer_id) {
+            self.heard(&peer_id);
+            self.meet(peer_id).await;
+        }
+    }
+
+    /// Wakes the components that exchange something with a new peer. Each leaves out a peer that is not let in.
+    async fn meet(&self, peer_id: String) {
+        self.came.notify_one();
+        self.copies.peer_came.notify_one();
+        self.collector.wake.notify_one();
+        self.network.log.peer(&peer_id, true).await;
+        let board = self.board.clone();
+        pagi_api::spawn(async move { board.ask(&peer_id).await });
     }
 
     /// Answers private requests. A request that gets no answer is closed.

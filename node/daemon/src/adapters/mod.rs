@@ -11,10 +11,12 @@ mod api;
 mod blocks;
 pub mod checkup;
 mod content;
+mod desktop;
 mod directory;
 mod evaluate;
 mod gateway;
 mod inbound;
+mod joining;
 mod last_seen;
 mod mail;
 mod memory_tools;
@@ -57,6 +59,8 @@ pub struct Running {
     work: JoinHandle<()>,
     schedules: JoinHandle<()>,
     stop_work: CancellationToken,
+    /// Notified when the node was let into a swarm that it has to restart for.
+    joined: Arc<tokio::sync::Notify>,
 }
 
 /// The error for a component that could not be opened.
@@ -70,9 +74,12 @@ impl Running {
         self.node.store.closed().await.unwrap_or(StoreError::Closed)
     }
 
-    /// Waits until the node should restart into another build of the program.
+    /// Waits until the node should restart into another build of the program, or into another swarm.
     pub async fn restart_wanted(&self) {
-        self.node.board.updater.restart_wanted().await;
+        tokio::select! {
+            () = self.node.board.updater.restart_wanted() => {}
+            () = self.joined.notified() => {}
+        }
     }
 
     /// Stops everything, in order.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use pagi_bootstrap::Admission;
 use pagi_cli::{
     CliError,
     config::{Config, NodeSection},
@@ -15,7 +16,7 @@ pub(super) struct Place {
     pub(super) name: String,
     /// Its name in topics and protocols.
     pub(super) network: String,
-    /// The swarm's stored details; `None` if the swarm is only a name.
+    /// The swarm's stored details; `None` if the node neither made it nor was invited to it.
     pub(super) known: Option<KnownSwarm>,
     pub(super) listen: Vec<String>,
     pub(super) bootstrap: Vec<String>,
@@ -45,6 +46,15 @@ impl Place {
                 bootstrap,
             });
         };
+        if node.open && known.block.genesis().admission == Admission::Invited {
+            return Err(CliError::usage(
+                format!(
+                    "the swarm `{}` is by invitation, and cannot be opened",
+                    known.block.genesis().name
+                ),
+                "leave out --open, or `pagi swarm leave` first",
+            ));
+        }
         let me = identity.did().peer_id().ok();
         for address in &known.bootstrap {
             let own = me.as_deref() == Some(address.peer_id().as_str());
@@ -76,6 +86,11 @@ impl Place {
             bootstrap,
             known: Some(known),
         })
+    }
+
+    /// The swarm, if it has a genesis and founders.
+    pub(super) fn created(&self) -> Option<&KnownSwarm> {
+        self.known.as_ref().filter(|known| known.is_created())
     }
 }
 

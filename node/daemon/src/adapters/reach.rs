@@ -30,7 +30,7 @@ const SETTLE: Duration = Duration::from_millis(700);
 /// Interval at which the remembered peers are stored even if no peer connected.
 const PERIOD: Duration = Duration::from_secs(60);
 
-/// The options of the network.
+/// The options of the network. `known` is the swarm, if it has a genesis.
 pub fn options(
     config: &Config,
     known: Option<&KnownSwarm>,
@@ -38,10 +38,10 @@ pub fn options(
 ) -> SwarmOptions {
     let network = &config.network;
     let key = known.and_then(|known| known.key.as_ref());
-    let gated = known
+    let invited = known
         .is_some_and(|known| known.block.genesis().admission == pagi_bootstrap::Admission::Invited);
     let mut public_dht = network.public_dht.clone();
-    if (gated || key.is_some()) && !public_dht.is_empty() {
+    if (invited || key.is_some()) && !public_dht.is_empty() {
         tracing::warn!(
             "network.public_dht is left aside: this swarm keeps to itself, being by invitation or \
              with a key of its own"
@@ -70,7 +70,8 @@ pub fn options(
         public_dht,
         resolver: None,
         pre_shared_key: key.map(|key| Zeroizing::new(*key.as_bytes())),
-        gated,
+        gated: invited || (known.is_none() && !config.node.open),
+        ipfs_peers: known.is_none(),
     }
 }
 

@@ -252,19 +252,8 @@ impl Host for Rooms {
         } else {
             "schedules"
         };
-        let mut open = std::process::Command::new(crate::process::own_file());
-        open.args(["ui", page, "--data-dir"])
-            .arg(&self.data_dir)
-            .env_remove("PAGI_CONTROL");
-        let (title, body) = (
-            format!("{:.80}", run.goal),
-            format!("{:.400}", run.text().replace('<', "‹")),
-        );
-        tokio::task::spawn_blocking(move || {
-            if let Err(error) = pagi_twin::actuator::notify_and_open(&title, &body, open) {
-                tracing::debug!(%error, "a result was not shown on the desktop");
-            }
-        });
+        let body = format!("{:.400}", run.text().replace('<', "‹"));
+        super::desktop::notify(format!("{:.80}", run.goal), body, page, &self.data_dir);
     }
 
     async fn post(&self, url: &str, run: &Run) -> Result<(), ApiError> {

@@ -16,9 +16,9 @@ use tokio_util::sync::CancellationToken;
 
 use self::rooms::{Base, warn_of_settings};
 use super::{
-    PagiNode, Running, cannot, content, evaluate, gateway::ForServers, inbound, models::ModelRoom,
-    network, node_tools, peer_exchange, reach, schedules, snapshots::Snapshotter, upkeep::Upkeep,
-    work,
+    PagiNode, Running, cannot, content, evaluate, gateway::ForServers, inbound, joining,
+    models::ModelRoom, network, node_tools, peer_exchange, reach, schedules,
+    snapshots::Snapshotter, upkeep::Upkeep, work,
 };
 
 /// Advice for the user if part of the data directory cannot be read.
@@ -68,8 +68,15 @@ impl Running {
             gate: node.gate.clone(),
             came: came.clone(),
         });
+        let joined = Arc::new(tokio::sync::Notify::new());
+        let joins = joining::follow(
+            node.gate.events(),
+            node.store.clone(),
+            data_dir.to_owned(),
+            joined.clone(),
+        );
         let mut pumps = inbound::deliver(waiting.delivered, rooms);
-        pumps.extend([waiting.gatekeeper, awake]);
+        pumps.extend([waiting.gatekeeper, awake, pagi_api::spawn(joins)]);
         pumps.extend(waiting.mirror.map(tokio::spawn));
         pumps.push(reach::keep_peers(
             node.store.clone(),
@@ -113,6 +120,7 @@ impl Running {
             pumps,
             work,
             stop_work,
+            joined,
         })
     }
 }
@@ -134,7 +142,7 @@ async fn open(data_dir: &Path, config: &Config) -> Result<(Arc<PagiNode>, Waitin
     let gateway = base.tools().await?;
     let hive = base.hive(&genesis, &sandbox, &network, &gateway).await?;
     let port = Arc::new(network::HivePort(hive.clone()));
-    let (gate, gatekeeper) = base.gate(&swarm, port.clone())?;
+    let (gate, gatekeeper) = base.gate(&swarm, &keys, &genesis, port.clone())?;
     let (keeper, courier) = base.courier(&swarm, port.clone())?;
     let mind = base.mind(keys, gateway.clone(), port)?;
     let mail = base.mail(&mind, courier.clone());

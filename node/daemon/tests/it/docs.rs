@@ -2,7 +2,8 @@
 //!
 //! Each page is a session of its own. Its `sh` blocks are typed line by line into a shell; a second word
 //! behind `sh` names the machine, and `stopped` behind that ends the node there first. A value that ends in `…` is completed from what the page's commands
-//! printed so far, as a reader would copy it. Commands that begin with `cargo` are run by `.ci/run`.
+//! printed so far, as a reader would copy it. The file `invitation.txt` is carried from machine to machine.
+//! Commands that begin with `cargo` are run by `.ci/run`.
 
 use std::{
     collections::HashMap,
@@ -113,11 +114,16 @@ async fn read_along(page: &str) {
     let plugins = repository().join("plugins");
     let mut machines = HashMap::new();
     let mut printed = String::new();
+    let mut invitation: Option<Vec<u8>> = None;
     let document = document(page);
     for block in blocks(&document) {
         let terminal = machines
             .entry(block.machine)
             .or_insert_with(|| Terminal::open(&[&plugins]));
+        let carried = terminal.file("invitation.txt");
+        if let Some(invitation) = &invitation {
+            std::fs::write(&carried, invitation).unwrap();
+        }
         if block.stopped {
             terminal.type_in("ctrl-c").await;
         }
@@ -129,6 +135,7 @@ async fn read_along(page: &str) {
             let new = terminal.type_in(&command).await;
             printed.push_str(&new);
         }
+        invitation = std::fs::read(carried).ok();
     }
     assert!(!machines.is_empty(), "{page} has no commands");
 }

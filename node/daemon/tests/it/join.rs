@@ -3,6 +3,7 @@
 
 mod bans;
 mod invitations;
+mod private;
 
 use std::fs;
 
@@ -100,7 +101,7 @@ async fn a_node_comes_back_though_its_bootstrap_node_is_gone() {
 #[tokio::test]
 async fn swarms_are_made_shown_and_left_with_and_without_a_running_node() {
     let home = Home::new();
-    let made = home.json(&["swarm", "create", "crew"]).await;
+    let made = home.json(&["swarm", "create", "crew", "--open"]).await;
     assert_eq!(made["restart_needed"], false, "{made}");
     assert_eq!(made["admission"], "open");
     let shown = home.json(&["swarm", "show"]).await;
@@ -213,9 +214,7 @@ async fn learn(node: &Node) -> Value {
 async fn named_for_one_run(home: &Home, made: &Value, head: &Value) {
     let named = home.launch().arg("--swarm").arg("elsewhere").start().await;
     assert_eq!(named.ready.swarm, "elsewhere");
-    assert_eq!(named.get("/swarm/members").await["admission"], "name");
-    let complaint = home.pagi(&["swarm", "invite"]).await.complaint(1);
-    assert!(complaint.contains("a name alone"), "{complaint}");
+    assert_eq!(named.get("/swarm/members").await["admission"], "approved");
     named.terminate().await;
     let node = home
         .launch()

@@ -65,6 +65,11 @@ async fn nodes_of_a_local_network_find_each_other() {
 }
 
 #[tokio::test]
+async fn nodes_of_two_users_share_nothing_until_the_yes_and_then_stay_one_swarm() {
+    run(&["joining"], Duration::from_secs(300)).await;
+}
+
+#[tokio::test]
 async fn nodes_behind_routers_are_one_swarm() {
     run(&["lans"], Duration::from_secs(400)).await;
 }

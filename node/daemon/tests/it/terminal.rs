@@ -3,7 +3,7 @@
 use std::{
     fs,
     os::unix::fs::{PermissionsExt, symlink},
-    path::Path,
+    path::{Path, PathBuf},
     process::Stdio,
     time::Instant,
 };
@@ -47,7 +47,7 @@ cat "$HOME/said"
 /// A shell in a home of its own. Dropping it ends whatever was started in it.
 pub struct Terminal {
     /// Removed with the terminal.
-    _home: TempDir,
+    home: TempDir,
     shell: Child,
     input: ChildStdin,
     output: Lines<BufReader<ChildStdout>>,
@@ -87,9 +87,14 @@ impl Terminal {
         Self {
             input: shell.stdin.take().unwrap(),
             output: BufReader::new(shell.stdout.take().unwrap()).lines(),
-            _home: home,
+            home,
             shell,
         }
+    }
+
+    /// The path of a file in the shell's first working directory.
+    pub fn file(&self, name: &str) -> PathBuf {
+        self.home.path().join("work").join(name)
     }
 
     /// Types a command. Nodes need a moment to meet, so one that fails is typed again, as a reader would,

@@ -175,6 +175,7 @@ impl SwarmCourier {
         }
         let mut found = Vec::new();
         let mut peers = self.swarm.peers().await.unwrap_or_default();
+        peers.retain(|peer| peer.admitted);
         peers.truncate(MAX_ASKED);
         let mut asked = Vec::new();
         for name in names {

@@ -210,7 +210,9 @@ impl MailboxClient {
     async fn is_connected(&self, node: &Did) -> bool {
         let peers = self.swarm.peers().await.unwrap_or_default();
         let peer_id = node.peer_id().unwrap_or_default();
-        peers.iter().any(|peer| peer.peer_id == peer_id)
+        peers
+            .iter()
+            .any(|peer| peer.admitted && peer.peer_id == peer_id)
     }
 
     /// Leases more boxes for `owner` if it has too few working keepers.
@@ -265,7 +267,8 @@ impl MailboxClient {
             return keepers;
         }
         let peers = self.swarm.peers().await.unwrap_or_default();
-        let mut peers: Vec<String> = peers.into_iter().map(|peer| peer.peer_id).collect();
+        let members = peers.into_iter().filter(|peer| peer.admitted);
+        let mut peers: Vec<String> = members.map(|peer| peer.peer_id).collect();
         declined.retain(|peer, _| peers.contains(peer));
         peers.retain(|peer| !declined.contains_key(peer));
         peers.truncate(MAX_ASKED);

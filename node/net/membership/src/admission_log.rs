@@ -4,10 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cid::Cid;
 use pagi_bootstrap::{
-    Admittance, invitation_id,
+    Admittance, RevocationTarget, invitation_id,
     wire::{MAX_PROOF, Notice},
 };
 use pagi_messages::{Did, Signed, content::ContentError};
+
+/// What a notice is about. A later notice about the same replaces it.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Subject {
+    /// A peer's use of an invitation.
+    Use(Did, Cid),
+    /// An author's stance towards a node or an invitation.
+    Stance(Did, RevocationTarget),
+}
 
 /// The notices in effect. For each use of an invitation it keeps only the admittance that counts.
 #[derive(Default)]
@@ -15,8 +24,8 @@ pub struct AdmissionLog {
     /// In the order of acceptance. A newly accepted admittance replaces the previous one for the same use.
     notices: Vec<Notice>,
     known: BTreeSet<Cid>,
-    /// The index in `notices` of the admittance for each (peer, invitation).
-    uses: BTreeMap<(Did, Cid), usize>,
+    /// The index in `notices` of the notice about each subject.
+    uses: BTreeMap<Subject, usize>,
     /// The exclusive or of the notices' hashes.
     digest: [u8; 32],
     /// The earliest admittance of each peer.
@@ -40,6 +49,10 @@ impl AdmissionLog {
         }
         let place = match &notice {
             Notice::Revocation(_) => None,
+            Notice::Statement(signed) => Some(Subject::Stance(
+                signed.author.clone(),
+                signed.body.subject.clone(),
+            )),
             Notice::Admittance(signed) => {
                 let body = &signed.body;
                 // The admitted peer's own notices are checked against its earliest admittance.
@@ -51,7 +64,10 @@ impl AdmissionLog {
                     self.admittances
                         .insert(body.peer.clone(), (**signed).clone());
                 }
-                Some((body.peer.clone(), invitation_id(&body.invitation)?))
+                Some(Subject::Use(
+                    body.peer.clone(),
+                    invitation_id(&body.invitation)?,
+                ))
             }
         };
         let before = place.as_ref().and_then(|place| self.uses.get(place));

@@ -16,7 +16,7 @@ use pagi_messages::{
 use pagi_swarm::Swarm;
 use serde_bytes::ByteArray;
 
-use super::Gate;
+use super::{Facts, Gate};
 
 /// Default validity of an invitation, in seconds.
 const A_WEEK: u64 = 7 * 24 * 3600;
@@ -28,29 +28,34 @@ impl Gate {
     /// requires one.
     ///
     /// # Errors
-    /// [`ApiError`] if the swarm has only a name (no genesis), this node may not invite, or the request is
-    /// invalid.
+    /// [`ApiError`] if this node may not invite, or the request is invalid.
     pub async fn invite(
         &self,
         request: NewInvitation,
         swarm: &Swarm,
     ) -> Result<InvitationView, ApiError> {
-        let Some(known) = &self.facts.known else {
-            return Err(ApiError::OpenSwarm(format!(
-                "the swarm `{}` is a name alone, which anyone may use: `pagi swarm create` makes one \
-                 that nodes are invited to",
-                self.facts.name
-            )));
-        };
-        let genesis = known.block.genesis();
-        let me = self.facts.identity.did();
+        self.facts.invite(request, swarm).await
+    }
+}
+
+impl Facts {
+    /// See [`Gate::invite`].
+    pub(crate) async fn invite(
+        &self,
+        request: NewInvitation,
+        swarm: &Swarm,
+    ) -> Result<InvitationView, ApiError> {
+        let block = &self.own;
+        let psk = self.known.as_ref().and_then(|known| known.key.clone());
+        let genesis = block.genesis();
+        let me = self.identity.did();
         let invitee = request
             .invitee
             .as_deref()
             .map(str::parse::<Did>)
             .transpose()
             .map_err(|error| ApiError::invalid(format!("the invitee is not a DID: {error}")))?;
-        let invited = genesis.admission == Admission::Invited;
+        let invited = genesis.admission != Admission::Open;
         if invited && !genesis.is_founder(me) {
             return Err(ApiError::FoundersOnly(format!(
                 "only founders invite to `{}`: ask {}",
@@ -58,7 +63,11 @@ impl Gate {
                 genesis.founders.first().map_or("them", Did::as_str)
             )));
         }
-        let addresses = addresses(swarm, known.key.is_some()).await?;
+        let mut addresses = addresses(swarm, psk.is_some()).await?;
+        if genesis.admission == Admission::Approved {
+            // Only this node can let the newcomer in.
+            addresses.retain(|address| address.peer_id().as_str() == swarm.peer_id());
+        }
         let mut view = InvitationView {
             link: String::new(),
             id: None,
@@ -69,7 +78,7 @@ impl Gate {
                 .iter()
                 .map(|address| address.as_str().to_owned())
                 .collect(),
-            secret: known.key.is_some(),
+            secret: psk.is_some(),
         };
         // An invitation without an invitee needs a secret that proves possession. Only the join string has it.
         let secret = (invited && invitee.is_none()).then(secret);
@@ -90,7 +99,7 @@ impl Gate {
                 return Err(ApiError::invalid("an invitation is used at least once"));
             }
             let body = Invitation {
-                swarm: *known.block.id(),
+                swarm: *block.id(),
                 invitee: invitee.clone(),
                 issued_ms: now,
                 not_after_ms: now.saturating_add(valid),
@@ -103,7 +112,7 @@ impl Gate {
             view.uses = body.max_uses;
             view.invitee = invitee.map(|did| did.to_string());
             view.secret |= view.invitee.is_none();
-            let signed = Verified::sign(&self.facts.identity, body).map_err(ApiError::internal)?;
+            let signed = Verified::sign(&self.identity, body).map_err(ApiError::internal)?;
             let signed = signed.into_signed();
             view.id = Some(
                 invitation_id(&signed)
@@ -116,8 +125,8 @@ impl Gate {
         };
         let ticket = JoinTicket {
             bootstrap: addresses,
-            swarm: SwarmRef::Block(Box::new(known.block.clone())),
-            psk: known.key.clone(),
+            swarm: SwarmRef::Block(Box::new(block.clone())),
+            psk,
             invitation,
             secret,
         };

@@ -1,17 +1,23 @@
 //! The task that owns the gate's state. It makes each decision, stores it, and only then acts on it. Submodules
 //! handle pending peers, requests of other gates, and the user's requests.
 
+mod founders;
 mod handshake;
 mod requests;
+mod roster;
 mod status;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use pagi_api::{ApiError, membership::Membership, now_ms};
 use pagi_bootstrap::{
-    Admission, Admittance, Basis, GateInput, GateOutput, GateRecord, Gatekeeper, Refusal,
-    RevocationTarget,
+    Admission, Admittance, Basis, BootstrapAddress, GateInput, GateOutput, GateRecord, Gatekeeper,
+    GenesisError, Refusal, RevocationTarget, Roster, Stance,
     wire::{Answer, Ask, Notice},
 };
 use pagi_messages::{
@@ -22,12 +28,14 @@ use pagi_store::{Store, StoreError};
 use pagi_swarm::{GossipMessage, Reply, Swarm};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use crate::{
-    Facts, Members, Neighbours,
+    EVENTS, Facts, GateEvent, Members, Neighbours, SameUser,
     admission_log::AdmissionLog,
-    pending_peers::{LEAVES_MS, Ledger, PendingPeers},
+    pending_peers::{LEAVES_MS, LONGEST_BAN_MS, Ledger, PendingPeers},
+    strangers::Strangers,
+    waiting::Progress,
 };
 
 /// Timeout for a request to another gate.
@@ -50,9 +58,29 @@ const MAX_PASSES: usize = 4;
 /// Maximum number of pages of notices fetched from one node in a row.
 const MAX_PAGES: usize = 200;
 
+/// The kind of journal entry that holds a [`GateRecord`].
+const RECORD: &str = "record";
+/// The kind of journal entry that holds a [`Notice`].
+const NOTICE: &str = "notice";
+/// The kind of journal entry that holds whom this node asked to join, and when.
+const ASKED: &str = "asked";
+/// The kind of journal entry that holds a node that this founder said yes to.
+const GRANTED: &str = "granted";
+/// The kind of journal entry that says that the roster was begun.
+const BEGUN: &str = "begun";
+
 /// Messages to the keeper task.
 pub(super) enum Command {
-    Arrived(Did),
+    Arrived {
+        did: Did,
+        address: Option<BootstrapAddress>,
+    },
+    Foreign {
+        did: Did,
+        network: String,
+    },
+    /// An answer to this node's request for an invitation.
+    Elsewhere(Box<Answer>),
     Left(Did),
     Asked {
         peer_id: String,
@@ -70,6 +98,10 @@ pub(super) enum Command {
     },
     Proof(Vec<Signed<Admittance>>),
     Notices(Vec<Notice>),
+    Admit {
+        node: String,
+        reply: oneshot::Sender<Result<Did, ApiError>>,
+    },
     Revoke {
         targets: Vec<RevocationTarget>,
         reply: oneshot::Sender<Result<(), ApiError>>,
@@ -89,6 +121,9 @@ pub enum GateError {
     /// A record has no canonical bytes.
     #[error(transparent)]
     Content(#[from] ContentError),
+    /// The swarm's name is invalid.
+    #[error(transparent)]
+    Genesis(#[from] GenesisError),
 }
 
 /// The result of a decision, apart from its side effects.
@@ -101,7 +136,22 @@ struct Outcome {
 
 pub(super) struct Keeper {
     facts: Arc<Facts>,
+    /// Decides in a swarm with a genesis.
     gatekeeper: Option<Gatekeeper>,
+    /// Decides in a swarm without one.
+    roster: Roster,
+    /// Whether the journal had a roster at the start.
+    begun: bool,
+    /// The nodes that this node's user asked to join by their addresses.
+    asked: BTreeMap<Did, Progress>,
+    /// The peers that run as the same user on this machine.
+    same_user: BTreeSet<Did>,
+    /// The node of another swarm that this node asks for an invitation.
+    invitation_from: Option<Did>,
+    /// The nodes that get an invitation when they ask this founder for one.
+    granted: BTreeSet<Did>,
+    strangers: Strangers,
+    pub(super) events: broadcast::Sender<GateEvent>,
     store: Store,
     swarm: Swarm,
     neighbours: Arc<dyn Neighbours>,
@@ -130,6 +180,19 @@ fn read<T: DeserializeOwned>(kind: &str, entry: &Value) -> Option<Result<T, Gate
     )
 }
 
+/// Gives the user the outcome of a command, and passes on a failure of the gate itself.
+fn answer<T>(
+    reply: oneshot::Sender<Result<T, ApiError>>,
+    outcome: Result<Result<T, ApiError>, GateError>,
+) -> Result<(), GateError> {
+    let (answer, done) = match outcome {
+        Ok(answer) => (answer, Ok(())),
+        Err(error) => (Err(ApiError::Internal(error.to_string())), Err(error)),
+    };
+    let _ = reply.send(answer);
+    done
+}
+
 impl Keeper {
     /// Creates a keeper from the stored state.
     ///
@@ -145,8 +208,16 @@ impl Keeper {
         topic: String,
     ) -> Result<Self, GateError> {
         let mut keeper = Self {
+            roster: Roster::new(facts.identity.did().clone(), facts.name.clone(), []),
             facts,
             gatekeeper: None,
+            begun: false,
+            asked: BTreeMap::new(),
+            same_user: BTreeSet::new(),
+            invitation_from: None,
+            granted: BTreeSet::new(),
+            strangers: Strangers::default(),
+            events: broadcast::Sender::new(EVENTS),
             store,
             swarm,
             neighbours,
@@ -166,22 +237,30 @@ impl Keeper {
     /// Replaces the in-memory membership state with the stored one.
     fn reload(&mut self) -> Result<(), GateError> {
         let mut records: Vec<GateRecord> = Vec::new();
+        let mut statements = Vec::new();
         self.book = AdmissionLog::default();
-        if let Some(block) = self.facts.block().cloned() {
-            for stored in self.store.journal(&self.facts.network)? {
-                if let Some(record) = read::<GateRecord>("record", &stored) {
-                    records.push(record?);
-                } else if let Some(notice) = read::<Notice>("notice", &stored) {
-                    self.book.write(notice?)?;
+        for stored in self.store.journal(&self.facts.network)? {
+            if let Some(record) = read::<GateRecord>(RECORD, &stored) {
+                records.push(record?);
+            } else if let Some(notice) = read::<Notice>(NOTICE, &stored).transpose()? {
+                if let Notice::Statement(statement) = &notice {
+                    statements.push((**statement).clone());
                 }
+                self.book.write(notice)?;
+            } else if let Some(did) = read::<Did>(GRANTED, &stored) {
+                self.granted.insert(did?);
+            } else if let Some((did, at_ms)) = read::<(Did, u64)>(ASKED, &stored).transpose()?
+                && now_ms() < at_ms.saturating_add(roster::ASKS_FOR_MS)
+            {
+                self.asked.entry(did).or_insert(Progress::Unreached);
             }
-            self.gatekeeper = Some(Gatekeeper::new(block, records));
+            self.begun |= stored.get(BEGUN).is_some();
         }
+        let (me, block) = (self.facts.identity.did(), self.facts.block());
+        self.roster = Roster::new(me.clone(), self.facts.name.clone(), statements);
+        self.gatekeeper = block.map(|block| Gatekeeper::new(block.clone(), records));
         let members = match &self.gatekeeper {
-            None => Members {
-                everybody: true,
-                ..Members::default()
-            },
+            None => self.roster_members(),
             Some(gatekeeper) => Members {
                 everybody: gatekeeper.swarm().genesis().admission == Admission::Open,
                 inside: gatekeeper.members().cloned().collect(),
@@ -205,15 +284,9 @@ impl Keeper {
     ) {
         let mut glance = tokio::time::interval(GLANCE);
         glance.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let _registered = self.register();
+        let mut done = self.begin().await;
         loop {
-            let done = tokio::select! {
-                command = inbox.recv() => match command {
-                    None => return,
-                    Some(command) => self.handle(command).await,
-                },
-                Some(command) = gossip.recv() => self.handle(command).await,
-                _ = glance.tick(), if !self.pending.is_settled() => self.glance().await,
-            };
             if let Err(error) = done {
                 tracing::error!(%error, "who belongs to the swarm could not be stored");
                 // Roll back: a decision that was not stored does not count.
@@ -222,14 +295,47 @@ impl Keeper {
                     return;
                 }
             }
+            done = tokio::select! {
+                command = inbox.recv() => match command {
+                    None => return,
+                    Some(command) => self.handle(command).await,
+                },
+                Some(command) = gossip.recv() => self.handle(command).await,
+                _ = glance.tick(), if !self.pending.is_settled() => self.glance().await,
+            };
         }
+    }
+
+    /// Marks this node as its user's, so that the user's other nodes on this machine let it in.
+    fn register(&self) -> Option<SameUser> {
+        if self.gatekeeper.is_some() {
+            return None;
+        }
+        let marked = SameUser::register(self.swarm.peer_id(), self.facts.joining.access);
+        let failed = |error: &std::io::Error| {
+            tracing::warn!(%error, "your other nodes on this machine need `pagi swarm admit` too");
+        };
+        marked.inspect_err(failed).ok()
+    }
+
+    fn report(&self, event: GateEvent) {
+        // Fails only if nobody listens.
+        let _ = self.events.send(event);
     }
 
     async fn handle(&mut self, command: Command) -> Result<(), GateError> {
         match command {
-            Command::Arrived(did) => self.arrived(did).await,
+            Command::Arrived { did, address } => self.arrived(did, address).await,
+            Command::Foreign { did, network } => {
+                self.foreign(did, network);
+                Ok(())
+            }
+            Command::Elsewhere(answer) => {
+                self.answered_elsewhere(*answer);
+                Ok(())
+            }
             Command::Left(did) => {
-                self.pending.left(&did);
+                self.left(&did).await;
                 Ok(())
             }
             Command::Asked {
@@ -248,8 +354,10 @@ impl Keeper {
             }
             Command::Proof(proof) => self.hear_proof(proof).await,
             Command::Notices(notices) => self.take_all(notices).await,
-            Command::Revoke { targets, reply } => self.revoke(targets, reply).await,
+            Command::Admit { node, reply } => answer(reply, self.admit(&node).await),
+            Command::Revoke { targets, reply } => answer(reply, self.revoke(targets).await),
             Command::View(reply) => {
+                self.strangers.expire(now_ms());
                 let _ = reply.send(self.view());
                 Ok(())
             }
@@ -273,7 +381,7 @@ impl Keeper {
         let mut notices = Vec::new();
         for output in &outputs {
             match output {
-                GateOutput::Persist(record) => entries.push(entry("record", record)?),
+                GateOutput::Persist(record) => entries.push(entry(RECORD, record)?),
                 GateOutput::Announce(admittance) => {
                     let signed = Verified::sign(&self.facts.identity, (**admittance).clone())?;
                     notices.push((Notice::Admittance(Box::new(signed.into_signed())), true));
@@ -286,7 +394,7 @@ impl Keeper {
         }
         notices.retain(|(notice, _)| notice.id().is_ok_and(|id| !self.book.has(&id)));
         for (notice, _) in &notices {
-            entries.push(entry("notice", notice)?);
+            entries.push(entry(NOTICE, notice)?);
         }
         self.store
             .append_journal(&self.facts.network, entries)
@@ -315,7 +423,10 @@ impl Keeper {
                 }
                 GateOutput::Refused { reason, .. } => outcome.refused = Some(reason),
                 GateOutput::Announce(_) => {}
-                GateOutput::Expel { peer, reason } => self.put_out(&peer, &reason).await,
+                GateOutput::Expel { peer, reason } => {
+                    self.put_out(&peer, &reason.to_string(), LONGEST_BAN_MS)
+                        .await;
+                }
                 GateOutput::Ignored { author, reason } => {
                     tracing::debug!(%author, %reason, "a notice was not taken");
                     outcome.ignored = Some(reason);
@@ -350,6 +461,7 @@ impl Keeper {
             }
             GateRecord::Revoked { target } => {
                 if let RevocationTarget::Member(peer) = target {
+                    self.strangers.remove(&peer);
                     self.members.send_modify(|members| {
                         members.inside.remove(&peer);
                         members.outside.insert(peer);
@@ -361,6 +473,19 @@ impl Keeper {
 
     /// Processes another node's notices. Retries those whose author only becomes a member by a later notice.
     async fn take_all(&mut self, mut notices: Vec<Notice>) -> Result<(), GateError> {
+        if self.gatekeeper.is_none() {
+            let statements = notices.into_iter().filter_map(|notice| match notice {
+                Notice::Statement(statement) => Some(*statement),
+                _ => None,
+            });
+            for notice in self.take_statements(statements.collect()).await? {
+                // Members ask about unknown nodes, but nothing makes them ask about a missed revocation.
+                if matches!(&notice, Notice::Statement(one) if one.body.stance == Stance::Revoked) {
+                    self.gossip(&notice)?;
+                }
+            }
+            return Ok(());
+        }
         for _ in 0..MAX_PASSES {
             let before = notices.len();
             let mut left = Vec::new();

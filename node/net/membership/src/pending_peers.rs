@@ -25,6 +25,8 @@ pub struct Guest {
     asked_ms: Option<u64>,
     /// This node has let it in.
     pub admitted: bool,
+    /// It was a member already when it connected.
+    pub was_member: bool,
     /// It has let this node in.
     pub welcomed: bool,
     /// The digest of its notices, once it has sent one.
@@ -55,6 +57,7 @@ impl PendingPeers {
             since_ms: now_ms,
             asked_ms: None,
             admitted: false,
+            was_member: false,
             welcomed: false,
             digest: None,
             leaving: None,
@@ -129,6 +132,20 @@ impl PendingPeers {
         self.guests.values().filter(open).count()
     }
 
+    /// Gives the peer a new grace period.
+    pub fn extend(&mut self, did: &Did, now_ms: u64) {
+        if let Some(guest) = self.guests.get_mut(did) {
+            guest.since_ms = now_ms;
+        }
+    }
+
+    /// Makes the next question to the peer due, unless it has let this node in.
+    pub fn ask_again(&mut self, did: &Did) {
+        if let Some(guest) = self.guests.get_mut(did) {
+            guest.asked_ms = None;
+        }
+    }
+
     /// It answered, and need not be asked again while it is connected.
     pub fn answered(&mut self, did: &Did) {
         if let Some(guest) = self.guests.get_mut(did) {
@@ -184,9 +201,9 @@ impl Ledger {
             .min(LONGEST_BAN_MS)
     }
 
-    /// Forgets the refusals recorded for `did`.
-    pub fn clear(&mut self, did: &Did) {
-        self.0.remove(did);
+    /// Forgets the refusals recorded for `did`. Returns whether there were any.
+    pub fn clear(&mut self, did: &Did) -> bool {
+        self.0.remove(did).is_some()
     }
 
     /// The nodes, latest first.

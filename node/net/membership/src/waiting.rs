@@ -1,7 +1,7 @@
 //! Why this node is not in its swarm yet, and what its user can do about it. Pure.
 
 use pagi_api::membership::Waiting;
-use pagi_bootstrap::{BootstrapAddress, wire::Remedy};
+use pagi_bootstrap::{BootstrapAddress, JoinCode, wire::Remedy};
 use pagi_messages::{
     Did,
     event::{from_unix_ms, rfc3339},
@@ -31,6 +31,8 @@ pub struct Situation<'a> {
 
 /// Maximum number of addresses listed in a reason.
 const NAMED: usize = 2;
+/// What to do about an invitation that seems to come from the future.
+const SET_CLOCKS: &str = "set the clocks of this machine and of that one right";
 
 /// Explains why the node is still waiting.
 pub fn why(situation: &Situation<'_>) -> Waiting {
@@ -44,6 +46,7 @@ pub fn why(situation: &Situation<'_>) -> Waiting {
         state: state.to_owned(),
         reason,
         next,
+        code: None,
     };
     if situation.put_out {
         return waiting(
@@ -69,7 +72,7 @@ pub fn why(situation: &Situation<'_>) -> Waiting {
             more => format!(" and {} more", more - 1),
         };
         let next = match entry.remedy {
-            Remedy::SetClock => "set the clocks of this machine and of that one right".to_owned(),
+            Remedy::SetClock => SET_CLOCKS.to_owned(),
             Remedy::NewInvitation => new,
         };
         return waiting(
@@ -109,6 +112,66 @@ pub fn why(situation: &Situation<'_>) -> Waiting {
          string: addresses change; `pagi doctor` looks at this side"
             .to_owned(),
     )
+}
+
+/// How far this node's request to join another is. Of several requests, the user sees the greatest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Progress {
+    /// The other node has let this one in.
+    Welcomed,
+    /// It has not answered yet.
+    Unreached,
+    /// It belongs to a swarm of another name, or to one with a genesis.
+    OtherSwarm,
+    /// It waits for its user's yes.
+    Pending,
+}
+
+/// Explains how far the request of `me` to join `host` is, unless it was granted.
+pub fn request(me: &Did, host: &Did, progress: Progress) -> Option<Waiting> {
+    let code = JoinCode::new(host, me);
+    let (state, reason, next) = match progress {
+        Progress::Welcomed => return None,
+        Progress::Unreached => (
+            "unreached",
+            format!("{host} was not reached yet"),
+            "see that it runs and that its address is right; `pagi doctor` looks at this side"
+                .to_owned(),
+        ),
+        Progress::OtherSwarm => (
+            "other_swarm",
+            format!("{host} belongs to another swarm"),
+            "ask for what `pagi swarm invite` prints there, save it in a file, and start with \
+             `pagi up --join FILE`"
+                .to_owned(),
+        ),
+        Progress::Pending => (
+            "asked",
+            format!("this node asks to join, with the code {code}"),
+            format!("on the other machine, type `pagi swarm admit {code}`"),
+        ),
+    };
+    Some(Waiting {
+        state: state.to_owned(),
+        reason,
+        next,
+        code: (progress == Progress::Pending).then(|| code.to_string()),
+    })
+}
+
+/// Explains that `host`, a node of a swarm without a genesis, refused `me`.
+pub fn refused(me: &Did, host: &Did, refusal: &Entry) -> Waiting {
+    Waiting {
+        state: "refused".to_owned(),
+        reason: format!("refused by {host}: {}", refusal.reason),
+        next: match refusal.remedy {
+            Remedy::SetClock => SET_CLOCKS.to_owned(),
+            Remedy::NewInvitation => {
+                format!("its user can let this node in: `pagi swarm admit {me}`")
+            }
+        },
+        code: None,
+    }
 }
 
 fn count(nodes: usize) -> String {

@@ -227,6 +227,7 @@ pub(crate) struct Setup {
     pub(crate) announce: Vec<Multiaddr>,
     pub(crate) resolver: Arc<dyn Resolver>,
     pub(crate) gated: bool,
+    pub(crate) ipfs_peers: bool,
     /// Where the blocks are.
     pub(crate) blocks_dir: PathBuf,
     /// The swarm's name, if the node joins the public DHT.
@@ -291,6 +292,8 @@ pub(crate) struct NodeBehaviour {
     pub(crate) peers: HashMap<PeerId, Peer>,
     pub(crate) admission: Admission<ConnectionId>,
     pub(crate) gate: Gate,
+    /// See [`crate::SwarmOptions::ipfs_peers`].
+    pub(crate) ipfs_peers: bool,
     pub(crate) limiter: Limiter<PeerId>,
     /// Rate limit for this node's own messages, to stay within what peers accept.
     own_rate: Option<(Rate, Bucket)>,

@@ -1,6 +1,7 @@
 //! What the handle asks of the behaviour, and doing it.
 
-use std::collections::HashSet;
+mod remembered;
+
 use std::num::NonZeroU8;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,8 +31,6 @@ use crate::scoring;
 
 /// Time allowed for listeners to come up on all interfaces.
 const INTERFACES_TIME: Duration = Duration::from_millis(400);
-/// Maximum peer addresses returned for use after a restart.
-const MAX_REMEMBERED: usize = 128;
 /// Timeout for resolving all host names of one peer.
 const NAME_TIME: Duration = Duration::from_secs(10);
 /// Maximum addresses of one peer dialled concurrently, both advertised and otherwise known.
@@ -103,6 +102,8 @@ pub(crate) enum Command {
     Stored { cid: Cid },
     /// Let a peer of a gated swarm in.
     Admit { peer: PeerId },
+    /// Disconnect a peer that is not let in, and stop dialling it for a while.
+    Dismiss { peer: PeerId },
     /// Lift a peer's ban.
     Pardon { peer: PeerId },
     /// List the banned peers.
@@ -203,6 +204,12 @@ impl NodeBehaviour {
                 let _ = answer.send(self.remembered());
             }
             Command::Admit { peer } => self.admit(peer),
+            Command::Dismiss { peer } => {
+                if !self.dialer.is_bootstrap(&peer) {
+                    self.dialer.quarantine(peer, Instant::now());
+                    self.actions.push_back(Action::Disconnect(peer));
+                }
+            }
             Command::Ban { peer, time, reason } => {
                 self.gate.expel(&peer);
                 self.net.kad.expel(&peer);
@@ -230,6 +237,7 @@ impl NodeBehaviour {
         if !self.gate.admit(id) {
             return;
         }
+        self.dialer.release(&id, Instant::now());
         self.net.kad.admit(id);
         self.net.blocks.admit(id);
         self.net.gossip.set_application_score(&id, 0.0);
@@ -457,27 +465,6 @@ impl NodeBehaviour {
         } else if !self.is_connected(&peer) && !self.admission.is_banned(&peer, now) {
             self.dial_peer(peer, addrs);
         }
-    }
-
-    /// Addresses worth remembering: first those this node dialled successfully, then those that connected
-    /// members advertise.
-    fn remembered(&self) -> Vec<String> {
-        let reached = self.dialer.remembered();
-        // A connected peer advertises its current addresses; one that worked earlier may be stale.
-        let claimed = self
-            .peers
-            .iter()
-            .filter(|(_, peer)| peer.member)
-            .flat_map(|(id, peer)| peer.listen_addrs.iter().map(|addr| (*id, addr.clone())));
-        let mut seen = HashSet::new();
-        reached
-            .into_iter()
-            .chain(claimed)
-            .filter(|known| seen.insert(known.clone()))
-            .take(MAX_REMEMBERED)
-            .filter_map(|(peer, addr)| addr.with_p2p(peer).ok())
-            .map(|addr| addr.to_string())
-            .collect()
     }
 
     fn peer_infos(&self) -> Vec<PeerInfo> {

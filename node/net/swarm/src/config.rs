@@ -96,6 +96,9 @@ pub struct SwarmOptions {
     /// Whether peers need [`crate::Swarm::admit`]. Until admitted they may send requests, but exchange no
     /// gossip and get no blocks.
     pub gated: bool,
+    /// Whether a gated node still exchanges blocks with the IPFS nodes that its user named: those among the
+    /// bootstrap peers and, with `public_dht`, everybody.
+    pub ipfs_peers: bool,
 }
 
 impl fmt::Debug for SwarmOptions {
@@ -107,6 +110,7 @@ impl fmt::Debug for SwarmOptions {
             .field("public_dht", &self.public_dht)
             .field("pre_shared_key", &self.pre_shared_key.is_some())
             .field("gated", &self.gated)
+            .field("ipfs_peers", &self.ipfs_peers)
             .finish()
     }
 }
@@ -371,7 +375,8 @@ impl SwarmOptions {
             .iter()
             .map(|a| parse_peer_addr(a))
             .collect::<Result<_, _>>()?;
-        if !public_dht.is_empty() && (self.gated || self.pre_shared_key.is_some()) {
+        let closed = self.gated && !self.ipfs_peers;
+        if !public_dht.is_empty() && (closed || self.pre_shared_key.is_some()) {
             return Err(SwarmError::BadConfig {
                 field: "public_dht",
                 reason: "an invited swarm, or one with a key of its own, keeps to itself; leave \

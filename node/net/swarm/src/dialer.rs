@@ -29,7 +29,7 @@ const LONG_PAUSE: Duration = Duration::from_secs(600);
 const REMEMBERED_AFTER: Duration = Duration::from_secs(2);
 /// Maximum peers returned for use after a restart.
 const MAX_REMEMBERED: usize = 64;
-/// How long a node of another swarm is not dialled.
+/// How long a stranger or a node of another swarm is not dialled.
 const QUARANTINE: Duration = Duration::from_secs(600);
 
 /// Whom to dial, with the addresses to try.
@@ -234,7 +234,7 @@ impl Dialer {
         }
     }
 
-    /// Stops dialling a peer for `QUARANTINE`, because it belongs to another swarm.
+    /// Stops dialling a peer for `QUARANTINE`, because it does not belong to this swarm.
     pub(crate) fn quarantine(&mut self, peer: PeerId, now: Instant) {
         if self.known.len() >= MAX_KNOWN && !self.known.contains_key(&peer) {
             self.make_room();
@@ -243,6 +243,13 @@ impl Dialer {
         known.next = now + QUARANTINE;
         known.trying_until = None;
         known.failures = 0;
+    }
+
+    /// Ends a peer's quarantine.
+    pub(crate) fn release(&mut self, peer: &PeerId, now: Instant) {
+        if let Some(known) = self.known.get_mut(peer) {
+            known.next = known.next.min(now + REMEMBERED_AFTER);
+        }
     }
 
     /// A peer's known addresses, with host names replaced by their last resolved addresses.

@@ -2,16 +2,19 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::time::Duration;
+use std::task::Poll;
+use std::time::{Duration, Instant};
 
 use futures::{StreamExt, future::Either};
+use libp2p::core::ConnectedPoint;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::{Boxed, ListenerId, OptionalTransport, OrTransport};
 use libp2p::core::upgrade::Version;
 use libp2p::identity::Keypair;
 use libp2p::pnet::{PnetConfig, PreSharedKey};
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
+use libp2p::swarm::dial_opts::DialOpts;
+use libp2p::swarm::{DialError, NetworkBehaviour, SwarmEvent, ToSwarm};
 use libp2p::{
     Multiaddr, PeerId, Transport, connection_limits, mdns, noise, quic, relay, swarm, tcp, yamux,
 };
@@ -19,11 +22,16 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::behaviour::NodeBehaviour;
 use crate::commands::Command;
+use crate::config::split_peer;
+use crate::same_key::SameKey;
 
 /// Time for a new connection to agree on encryption and multiplexing.
 const UPGRADE_TIME: Duration = Duration::from_secs(10);
 /// Capacity of the task's command queue.
 const ORDERS: usize = 16;
+
+/// Interval of the timer that looks for copies of this node, while one is suspected.
+const PROBE_TICK: Duration = Duration::from_millis(250);
 
 type Transports = Boxed<(PeerId, StreamMuxerBox)>;
 
@@ -46,6 +54,8 @@ pub(crate) struct Setting {
     pub(crate) secret: Option<PreSharedKey>,
     /// Where peers found on the local network are reported; `None` disables mDNS.
     pub(crate) met: Option<mpsc::Sender<Command>>,
+    /// Bootstrap addresses that end in this node's own peer id.
+    pub(crate) same_key: Vec<Multiaddr>,
     pub(crate) config: swarm::Config,
 }
 
@@ -55,6 +65,7 @@ enum Order {
         answer: oneshot::Sender<io::Result<()>>,
     },
     Addresses(oneshot::Sender<Vec<Multiaddr>>),
+    Copy(oneshot::Sender<Option<Multiaddr>>),
     End,
 }
 
@@ -80,20 +91,34 @@ impl Driver {
             }
             false => (OptionalTransport::none(), None),
         };
-        let mdns = match &setting.met {
-            Some(_) => Some(mdns::tokio::Behaviour::new(mdns::Config::default(), local)?),
-            None => None,
+        let mdns_as = |peer| {
+            let start = |_| mdns::tokio::Behaviour::new(mdns::Config::default(), peer);
+            setting.met.as_ref().map(start).transpose()
         };
+        // mDNS hides nodes with the local peer id, so a second instance listens under another id.
+        let (mdns, listener) = (mdns_as(local)?, mdns_as(PeerId::random())?);
+        let mut same_key = SameKey::default();
+        for addr in setting.same_key {
+            same_key.suspect(addr, true, Instant::now());
+        }
         let behaviour = Whole {
             limits: connection_limits::Behaviour::new(setting.limits),
             mdns: mdns.into(),
             relayed: relayed.into(),
             node,
         };
-        let transports = transports(keypair, relay, setting.secret)?;
+        let (own_key, dialled) = mpsc::channel(ORDERS);
+        let transports = transports(keypair, relay, setting.secret, own_key)?;
         let swarm = swarm::Swarm::new(transports, behaviour, local, setting.config);
         let (orders, receiver) = mpsc::channel(ORDERS);
-        pagi_api::spawn(run(swarm, receiver, setting.met));
+        pagi_api::spawn(run(
+            swarm,
+            receiver,
+            setting.met,
+            listener,
+            dialled,
+            same_key,
+        ));
         Ok(Driver(orders))
     }
 
@@ -113,6 +138,14 @@ impl Driver {
         self.ask(Order::Addresses).await
     }
 
+    /// Where another process with this node's key was reached lately.
+    ///
+    /// # Errors
+    /// `NotConnected` after shutdown.
+    pub(crate) async fn copy(&self) -> io::Result<Option<Multiaddr>> {
+        self.ask(Order::Copy).await
+    }
+
     /// Ends the task, and with it all connections.
     pub(crate) async fn end(&self) {
         // Sending fails only if the task has already ended.
@@ -127,12 +160,15 @@ impl Driver {
     }
 }
 
-/// TCP and relays, encrypted with noise and multiplexed with yamux, and QUIC.
+/// TCP and relays, encrypted with noise and multiplexed with yamux, and QUIC. `own_key` gets the source of each
+/// incoming stream whose other end proves to have this node's key.
 fn transports(
     keypair: &Keypair,
     relay: OptionalTransport<relay::client::Transport>,
     secret: Option<PreSharedKey>,
+    own_key: mpsc::Sender<Multiaddr>,
 ) -> io::Result<Transports> {
+    let local = keypair.public().to_peer_id();
     let direct = tcp::tokio::Transport::new(tcp::Config::default());
     let quic = match secret {
         Some(_) => OptionalTransport::none(),
@@ -150,7 +186,13 @@ fn transports(
         })
         .upgrade(Version::V1Lazy)
         .authenticate(noise::Config::new(keypair).map_err(io::Error::other)?)
-        .multiplex(yamux::Config::default())
+        .multiplex_ext(move |peer: &PeerId, endpoint: &ConnectedPoint| {
+            // The swarm never gets to see such a stream, because the other end hangs up at this point.
+            if *peer == local && endpoint.is_listener() {
+                let _ = own_key.try_send(endpoint.get_remote_address().clone());
+            }
+            yamux::Config::default()
+        })
         .timeout(UPGRADE_TIME);
     Ok(OrTransport::new(quic, streams)
         .map(|connected, _| match connected {
@@ -160,12 +202,40 @@ fn transports(
         .boxed())
 }
 
+/// The next peers that an mDNS instance outside the swarm finds. It has no addresses, so it announces none.
+async fn discovered(listener: &mut Option<mdns::tokio::Behaviour>) -> Vec<(PeerId, Multiaddr)> {
+    std::future::poll_fn(|cx| {
+        while let Some(Poll::Ready(event)) = listener.as_mut().map(|mdns| mdns.poll(cx)) {
+            if let ToSwarm::GenerateEvent(mdns::Event::Discovered(peers)) = event {
+                return Poll::Ready(peers);
+            }
+        }
+        Poll::Pending
+    })
+    .await
+}
+
+/// Dials the address that may lead to a copy of this node, if one is due.
+fn probe(swarm: &mut swarm::Swarm<Whole>, same_key: &mut SameKey) {
+    let is_own = |addr: &Multiaddr| swarm.listeners().any(|own| own == addr);
+    if let Some(addr) = same_key.due(is_own, Instant::now()) {
+        // A dial that fails at once counts as one without an answer.
+        let _ = swarm.dial(DialOpts::unknown_peer_id().address(addr).build());
+    }
+}
+
 /// Runs the swarm until it receives `Order::End` or all handles are dropped.
 async fn run(
     mut swarm: swarm::Swarm<Whole>,
     mut orders: mpsc::Receiver<Order>,
     met: Option<mpsc::Sender<Command>>,
+    mut listener: Option<mdns::tokio::Behaviour>,
+    mut dialled: mpsc::Receiver<Multiaddr>,
+    mut same_key: SameKey,
 ) {
+    let local = *swarm.local_peer_id();
+    let mut probes = tokio::time::interval(PROBE_TICK);
+    probes.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut listeners: HashMap<ListenerId, oneshot::Sender<io::Result<()>>> = HashMap::new();
     loop {
         let event = tokio::select! {
@@ -181,8 +251,26 @@ async fn run(
                     let _ = answer.send(swarm.listeners().cloned().collect());
                     continue;
                 }
+                Some(Order::Copy(answer)) => {
+                    let _ = answer.send(same_key.copy(Instant::now()).cloned());
+                    continue;
+                }
                 Some(Order::End) | None => return,
             },
+            peers = discovered(&mut listener) => {
+                for (_, addr) in peers.into_iter().filter(|(peer, _)| *peer == local) {
+                    same_key.suspect(split_peer(addr).0, false, Instant::now());
+                }
+                continue;
+            }
+            Some(from) = dialled.recv() => {
+                same_key.was_dialled(from, Instant::now());
+                continue;
+            }
+            _ = probes.tick(), if same_key.has_suspects() => {
+                probe(&mut swarm, &mut same_key);
+                continue;
+            }
             event = swarm.select_next_some() => event,
         };
         let (id, outcome) = match event {
@@ -203,6 +291,13 @@ async fn run(
                     // If the queue is full, the next mDNS round reports the peers again.
                     let _ = met.try_send(Command::Met { peers });
                 }
+                continue;
+            }
+            SwarmEvent::OutgoingConnectionError {
+                error: DialError::LocalPeerId { address },
+                ..
+            } => {
+                same_key.reached(&split_peer(address).0, Instant::now());
                 continue;
             }
             _ => continue,

@@ -25,6 +25,7 @@ use crate::{
     gate::STRANGER,
     inbound::PeerEvent,
     peers::{Link, usable},
+    protocol::swarm_of,
     reach::ip,
     scoring,
     trim::{self, Tie},
@@ -431,6 +432,11 @@ impl NodeBehaviour {
             tracing::info!(%peer_id, theirs = info.protocol_version, "peer is of another swarm");
             self.dialer.quarantine(peer_id, now);
             self.actions.push_back(Action::Disconnect(peer_id));
+            if self.dialer.is_bootstrap(&peer_id) {
+                let peer_id = peer_id.to_string();
+                let swarm = swarm_of(&info.protocol_version).to_owned();
+                self.tell(PeerEvent::Foreign { peer_id, swarm });
+            }
             return;
         }
         let member = info.protocol_version == self.names.identify;
@@ -438,10 +444,16 @@ impl NodeBehaviour {
             return;
         };
         let link = peer.connections.get(&connection_id);
-        let addrs = usable(&info.listen_addrs, link.map(|link| &link.addr));
+        let mut addrs = usable(&info.listen_addrs, link.map(|link| &link.addr));
+        // The address that the peer was met at is the likeliest to work again.
+        let met_at = link.and_then(|link| ip(&link.addr));
+        addrs.sort_by_key(|addr| ip(addr) != met_at);
         peer.identified(&info, addrs.clone());
         if !member {
             self.consider_public(peer_id);
+            if self.ipfs_peers && self.dialer.is_bootstrap(&peer_id) {
+                self.net.blocks.admit(peer_id);
+            }
             return; // a plain IPFS node: blocks only
         }
         let new = !std::mem::replace(&mut peer.member, true);

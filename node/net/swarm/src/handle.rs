@@ -360,6 +360,26 @@ impl Swarm {
         self.send(Command::Admit { peer }).await
     }
 
+    /// Disconnects a stranger and stops dialling it for ten minutes, or until it is admitted. It may still dial
+    /// this node. Without effect on a bootstrap peer.
+    ///
+    /// # Errors
+    /// [`SwarmError::BadPeerId`], or [`SwarmError::Closed`] after shutdown.
+    pub async fn dismiss(&self, peer_id: &str) -> Result<(), SwarmError> {
+        let peer = parse_peer(peer_id)?;
+        self.send(Command::Dismiss { peer }).await
+    }
+
+    /// The multiaddr at which another process with this node's key was reached within the last minute.
+    ///
+    /// # Errors
+    /// [`SwarmError::Closed`] after shutdown.
+    pub async fn copy(&self) -> Result<Option<String>, SwarmError> {
+        let copy = self.running().await?.driver.copy().await;
+        let copy = copy.map_err(|_| SwarmError::Closed)?;
+        Ok(copy.map(|addr| addr.to_string()))
+    }
+
     /// The limits the swarm was started with.
     pub fn limits(&self) -> &SwarmLimits {
         &self.shared.limits

@@ -49,6 +49,13 @@ pub enum PeerEvent {
         /// Its peer id.
         peer_id: String,
     },
+    /// A bootstrap peer belongs to another swarm, and was disconnected.
+    Foreign {
+        /// Its peer id.
+        peer_id: String,
+        /// The name of its swarm, as it claims.
+        swarm: String,
+    },
     /// A peer was temporarily banned for misconduct.
     Banned {
         /// Its peer id.

@@ -38,6 +38,7 @@
 //! | `names.rs`, `whereabouts.rs` | host names in addresses; where a DID is to be found |
 //! | `seen.rs`, `shares.rs`, `quota.rs` | replay detection; queue share per author; DHT quota per peer (pure) |
 //! | `gate.rs`, `members.rs` | admitted peers of a gated swarm (pure); a wrapper that ignores all others |
+//! | `same_key.rs` | whether another process runs with this node's key (pure) |
 //! | `memory.rs` | how much memory the process uses |
 //! | `peers.rs`, `scoring.rs`, `protocol.rs`, `codec.rs` | connected peers, score weights, protocol names, framing |
 
@@ -72,6 +73,7 @@ mod quota;
 mod reach;
 mod relays;
 mod request_slots;
+mod same_key;
 mod scoring;
 mod seen;
 mod shares;

@@ -49,6 +49,12 @@ impl Names {
     }
 }
 
+/// The swarm's name in the identify protocol version of a pagi node.
+pub(crate) fn swarm_of(identify: &str) -> &str {
+    let rest = identify.strip_prefix(FAMILY).unwrap_or_default();
+    rest.split('/').next().unwrap_or_default()
+}
+
 /// The id of a gossip message: SHA-256 over topic, author and content. The same content from one author on
 /// one topic is one message, however often it is published. Without the author in the id, an attacker could
 /// publish the same content and suppress the real message at every peer it reaches first.

@@ -87,6 +87,7 @@ pub async fn start_with(
         announce,
         resolver: Arc::clone(&resolver),
         gated: options.gated,
+        ipfs_peers: options.ipfs_peers,
         blocks_dir: store_dir.join(store::BLOCKS),
         public: (!public_dht.is_empty()).then(|| config.swarm.clone()),
     };
@@ -99,6 +100,11 @@ pub async fn start_with(
             .pre_shared_key
             .map(|secret| PreSharedKey::new(*secret)),
         met: config.mdns.then(|| commands.clone()),
+        same_key: bootstrap
+            .iter()
+            .filter(|(peer, _)| *peer == local)
+            .map(|(_, addr)| addr.clone())
+            .collect(),
         config: libp2p::swarm::Config::with_tokio_executor()
             .with_idle_connection_timeout(Duration::from_secs(IDLE_SECONDS))
             // While one connection's queue is full, commands for all other connections wait.

@@ -3,7 +3,7 @@
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use pagi_bootstrap::{
     Admission, Admittance, BootstrapAddress, Claim, Delegation, GateInput, Gatekeeper, Invitation,
-    JoinTicket, MAX_LINK_CHARS, MAX_TICKET_ADDRESSES, Nonce, Revocation, RevocationTarget,
+    JoinTicket, MAX_LINK_CHARS, MAX_TICKET_ADDRESSES, Nonce, Revocation, RevocationTarget, Roster,
     SwarmBlock, SwarmGenesis, SwarmKey, SwarmLimits, SwarmRef, TICKET_PREFIX, claim, judge, key_of,
     wire::{self, Answer, Ask, Notice},
 };
@@ -266,6 +266,12 @@ fn hear(gate: &mut Gatekeeper, notices: impl Iterator<Item = Notice>) -> bool {
                     gate.handle(GateInput::Revoke(revocation), NOW_MS);
                 }
             }
+            Notice::Statement(statement) => {
+                let swarm = statement.body.swarm.clone();
+                let me = identity(99).did().clone();
+                let taken = Roster::new(me, swarm, []).check(&statement);
+                assert!(taken.is_err(), "a stranger's statement counts");
+            }
         }
     }
     founders
@@ -329,7 +335,10 @@ pub fn answer(data: &[u8]) -> bool {
                 let proof = proof.into_iter().map(Box::new);
                 proof.map(Notice::Admittance).collect()
             }
-            Answer::Refused { .. } | Answer::NoGate => Vec::new(),
+            Answer::Refused { .. }
+            | Answer::Invitation { .. }
+            | Answer::Pending
+            | Answer::NoGate => Vec::new(),
         }
     };
     let mut gate = Gatekeeper::new(swarm(Admission::Invited), []);

@@ -2,7 +2,8 @@
 
 use axum::{Json, extract::State};
 use pagi_api::membership::{
-    InvitationView, Membership, NetworkView, NewBan, NewInvitation, NewRevocation,
+    Admitted, InvitationView, Membership, NetworkView, NewAdmission, NewBan, NewInvitation,
+    NewRevocation,
 };
 
 use super::{Api, Route};
@@ -18,20 +19,24 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::get("/swarm/members", members)
             .needs(READ)
-            .about(TAG, "Who belongs to the swarm, and who was refused")
+            .about(TAG, "Who belongs to the swarm, who asks to join, and who was refused")
             .gives::<Membership>(),
         Route::post("/swarm/invitations", invite)
             .about(TAG, "Invite a newcomer")
             .detail(
                 "The answer's `link` holds all a newcomer needs: addresses, the swarm's genesis, its \
-                 key where it has one, and an invitation. 403 where this node may not invite, 409 \
-                 where its swarm is a name alone.",
+                 key where it has one, and an invitation. 403 where this node may not invite.",
             )
             .takes::<NewInvitation>(r#"{"expires_s":604800,"uses":1}"#)
             .gives::<InvitationView>(),
+        Route::post("/swarm/admissions", admit)
+            .about(TAG, "Let a node in for good")
+            .detail("409 where no request to join has the code, or several have it.")
+            .takes::<NewAdmission>(r#"{"node":"7K3MQ-9XD2F"}"#)
+            .gives::<Admitted>(),
         Route::post("/swarm/revocations", revoke)
             .about(TAG, "Take an invitation back, or put a member out")
-            .detail("For founders. It is in store and on its way to the others when this answers.")
+            .detail("A member's invitation ends with it. It is in store and on its way to the others when this answers.")
             .takes::<NewRevocation>(r#"{"targets":["did:key:z6Mk…"]}"#)
             .gives::<Membership>(),
         Route::get("/network", network)
@@ -57,6 +62,13 @@ async fn invite(
     MaybeObject(request): MaybeObject<NewInvitation>,
 ) -> Result<Json<InvitationView>, Failure> {
     Ok(Json(api.node.invite(request).await?))
+}
+
+async fn admit(
+    State(api): State<Api>,
+    JsonObject(request): JsonObject<NewAdmission>,
+) -> Result<Json<Admitted>, Failure> {
+    Ok(Json(api.node.admit(request).await?))
 }
 
 async fn revoke(

@@ -56,6 +56,7 @@ impl PagiNode {
             models: self.mind.model_names(),
             clock: self.hive.clock_difference(),
             copy_seen_by: self.copies.witness().map(|node| node.to_string()),
+            copy_at: self.swarm.copy().await?,
             git_error: self.git.as_ref().and_then(|git| git.problem()),
         })
     }

@@ -11,7 +11,7 @@ use pagi_gateway::GatewayConfig;
 use pagi_hive::{ElectionConfig, Hive, HiveConfig, HiveError, git::Bridge};
 use pagi_identity::KeyStore;
 use pagi_mail::{Mail, MailboxClient, MailboxServer, SwarmCourier};
-use pagi_membership::Gate;
+use pagi_membership::{Gate, GateConfig};
 use pagi_messages::{SigningIdentity, wire};
 use pagi_playbook::Genesis;
 use pagi_plugin_host::{AddressCheck, HostConfig, ToolHost};
@@ -24,8 +24,8 @@ use tokio::task::JoinHandle;
 
 use super::{RESTORE, RESTORE_STORE};
 use crate::adapters::{
-    Gateway, announcements, cannot, content, evaluate, last_seen::Heard, mail::MailTwins, network,
-    pinning, place::Place, reach, reputation, updates, work,
+    Gateway, announcements, cannot, content, evaluate, joining, last_seen::Heard, mail::MailTwins,
+    network, pinning, place::Place, reach, reputation, updates, work,
 };
 
 /// What every component depends on.
@@ -85,23 +85,24 @@ impl<'a> Base<'a> {
         peers.map_err(|error| cannot("the store", &error, RESTORE_STORE))
     }
 
-    pub(super) async fn swarm(&self, keys: &KeyStore) -> Result<(Swarm, Inbound), CliError> {
+    fn network(&self, keys: &KeyStore) -> Result<SwarmConfig, CliError> {
         let seed = keys
             .node_seed()
             .map_err(|error| cannot("the node's key", &error, lost_keys::RESTORE_KEY))?;
-        let (config, place) = (self.config, &self.place);
-        let started = pagi_swarm::start_with(
-            SwarmConfig {
-                secret_key: seed,
-                data_dir: self.data_dir.to_owned(),
-                swarm: place.network.clone(),
-                listen: place.listen.clone(),
-                bootstrap: place.bootstrap.clone(),
-                mdns: config.node.mdns,
-                limits: reach::limits(&config.network),
-            },
-            reach::options(config, place.known.as_ref(), self.known_peers()?),
-        );
+        Ok(SwarmConfig {
+            secret_key: seed,
+            data_dir: self.data_dir.to_owned(),
+            swarm: self.place.network.clone(),
+            listen: self.place.listen.clone(),
+            bootstrap: self.place.bootstrap.clone(),
+            mdns: self.config.node.mdns,
+            limits: reach::limits(&self.config.network),
+        })
+    }
+
+    pub(super) async fn swarm(&self, keys: &KeyStore) -> Result<(Swarm, Inbound), CliError> {
+        let options = reach::options(self.config, self.place.created(), self.known_peers()?);
+        let started = pagi_swarm::start_with(self.network(keys)?, options);
         let (swarm, inbound) = started.await.map_err(|error| {
             let next = match &error {
                 SwarmError::BadConfig { .. } => "correct that setting in config.toml",
@@ -178,6 +179,8 @@ impl<'a> Base<'a> {
     pub(super) fn gate(
         &self,
         swarm: &Swarm,
+        keys: &KeyStore,
+        playbook: &Genesis,
         neighbours: Arc<network::HivePort>,
     ) -> Result<(Gate, JoinHandle<()>), CliError> {
         let known = self.place.known.clone();
@@ -188,16 +191,15 @@ impl<'a> Base<'a> {
             invitation: known.invitation,
             secret: known.secret,
         });
-        Gate::open(
-            self.identity.clone(),
-            self.place.name.clone(),
-            self.place.network.clone(),
+        let config = GateConfig {
+            identity: self.identity.clone(),
+            name: self.place.name.clone(),
+            network: self.place.network.clone(),
             known,
-            self.store.clone(),
-            swarm.clone(),
-            neighbours,
-        )
-        .map_err(|error| cannot("who belongs to the swarm", &error, RESTORE))
+            joining: joining::of(self.config, playbook, self.network(keys)?)?,
+        };
+        Gate::open(config, self.store.clone(), swarm.clone(), neighbours)
+            .map_err(|error| cannot("who belongs to the swarm", &error, RESTORE))
     }
 
     pub(super) async fn tools(&self) -> Result<Arc<Gateway>, CliError> {
@@ -294,7 +296,7 @@ impl<'a> Base<'a> {
         mail: &Mail,
     ) -> Result<Arc<announcements::Board>, CliError> {
         let mut founders = self.config.founders()?;
-        if let Some(known) = &self.place.known {
+        if let Some(known) = self.place.created() {
             founders.extend(known.block.genesis().founders.iter().cloned());
         }
         let keys = Arc::new(reputation::TwinKeys {

@@ -10,7 +10,7 @@ fn without(link: &str, change: impl FnOnce(&mut JoinTicket)) -> String {
 }
 
 /// Waits until `node` was refused, and gives the reason it was told.
-async fn refusal(node: &Node) -> String {
+pub(super) async fn refusal(node: &Node) -> String {
     until("the node to be told why it is refused", async || {
         let members = node.get("/swarm/members").await;
         match members["refused_by"][0]["reason"].as_str() {
@@ -22,7 +22,7 @@ async fn refusal(node: &Node) -> String {
 }
 
 /// Waits until `node` says that it waits in one of these states, and gives why.
-async fn waits(node: &Node, states: &[&str], next: &str) -> String {
+pub(super) async fn waits(node: &Node, states: &[&str], next: &str) -> String {
     until("the node to say why it waits", async || {
         let members = node.get("/swarm/members").await;
         let waiting = &members["waiting"];
@@ -37,7 +37,7 @@ async fn waits(node: &Node, states: &[&str], next: &str) -> String {
 }
 
 /// Whether a node is nowhere in what another knows of its swarm and its election.
-async fn unseen(node: &Node, stranger: &Node) {
+pub(super) async fn unseen(node: &Node, stranger: &Node) {
     let did = &stranger.ready.did;
     let swarm = node.get("/swarm").await;
     assert!(
@@ -260,6 +260,20 @@ fn copy_swarms(from: &Home, to: &Home) {
         )
         .unwrap();
     }
+}
+
+#[tokio::test]
+async fn a_member_that_is_put_out_does_not_come_back_by_its_invitation() {
+    let homes = [Home::new(), Home::new(), Home::new()];
+    let first = founder(&homes[0], &["--invited"]).await;
+    let link = invite(&homes[0], &[]).await;
+    let member = join(&homes[1], &link).await;
+    standing(&member, "member").await;
+    let revoked = homes[0].pagi(&["swarm", "revoke", &member.ready.did]).await;
+    assert!(revoked.stdout.contains("the invitation"), "{revoked:?}");
+    let again = join(&homes[2], &link).await;
+    assert!(refusal(&again).await.contains("revoked"));
+    unseen(&first, &again).await;
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use pagi_api::{now_ms, now_text};
 use pagi_bootstrap::{
-    Admission, GateInput, Refusal, claim,
+    Admission, BootstrapAddress, GateInput, Refusal,
     wire::{self, Answer, Ask},
 };
 use pagi_messages::{Did, content::from_dag_cbor};
@@ -12,14 +12,26 @@ use pagi_store::{AuditRecord, Batch};
 use serde_json::{Value, json};
 
 use super::{ANSWER_TIME, Command, FAREWELL, FAREWELL_TIME, GateError, Keeper, requests::pull};
-use crate::pending_peers::{Due, LONGEST_BAN_MS};
+use crate::{GateEvent, pending_peers::Due, waiting::Progress};
 
 impl Keeper {
-    pub(super) async fn arrived(&mut self, did: Did) -> Result<(), GateError> {
-        let Some(gatekeeper) = &self.gatekeeper else {
-            return Ok(());
-        };
+    pub(super) async fn arrived(
+        &mut self,
+        did: Did,
+        address: Option<BootstrapAddress>,
+    ) -> Result<(), GateError> {
         self.pending.arrived(did.clone(), now_ms());
+        if let Some(guest) = self.pending.guest(&did) {
+            guest.was_member = self.members.borrow().has(&did);
+        }
+        let Some(gatekeeper) = &self.gatekeeper else {
+            self.recognise(&did).await;
+            let known = self.members.borrow().has(&did) || self.strangers.is_asking(&did, now_ms());
+            if let Some(address) = address.filter(|_| !known && !self.is_asked(&did)) {
+                self.strangers.met(&did, address.to_string(), now_ms());
+            }
+            return self.glance().await;
+        };
         let open = gatekeeper.swarm().genesis().admission == Admission::Open;
         if open || gatekeeper.is_member(&did) {
             let present = GateInput::Present {
@@ -36,10 +48,47 @@ impl Keeper {
         self.glance().await
     }
 
+    pub(super) async fn left(&mut self, did: &Did) {
+        self.pending.left(did);
+        if self.asked.get(did) == Some(&Progress::Pending) {
+            self.progressed(did, Progress::Unreached);
+        }
+        if self.gatekeeper.is_none() && !self.members.borrow().has(did) {
+            self.dismiss(did).await;
+        }
+    }
+
+    /// Frees the connection of a stranger for members, unless one of the two asks to join the other.
+    pub(super) async fn dismiss(&self, did: &Did) {
+        if !self.is_asked(did)
+            && !self.strangers.is_asking(did, now_ms())
+            && let Ok(peer) = did.peer_id()
+            && let Err(error) = self.swarm.dismiss(&peer).await
+        {
+            tracing::debug!(%error, "a stranger could not be disconnected");
+        }
+    }
+
+    /// Lifts the ban that this gate put on a node, if any.
+    pub(super) async fn pardon(&mut self, did: &Did) {
+        if self.refused.clear(did)
+            && let Ok(peer) = did.peer_id()
+            && let Err(error) = self.swarm.unblock_peer(&peer).await
+        {
+            tracing::debug!(%error, "a ban could not be lifted");
+        }
+    }
+
     pub(super) async fn glance(&mut self) -> Result<(), GateError> {
         for due in self.pending.due(now_ms()) {
             match due {
                 Due::Ask(did) => self.ask(did)?,
+                Due::Expired(did)
+                    if self.gatekeeper.is_none() || self.strangers.is_asking(&did, now_ms()) =>
+                {
+                    self.pending.extend(&did, now_ms());
+                    self.dismiss(&did).await;
+                }
                 Due::Expired(did) => {
                     self.send_away(&did, &Refusal::NotInvited.to_string(), false)
                         .await;
@@ -50,20 +99,22 @@ impl Keeper {
     }
 
     fn ask(&self, did: Did) -> Result<(), GateError> {
-        let (Some(known), Ok(peer)) = (&self.facts.known, did.peer_id()) else {
+        let ask = match self.facts.block() {
+            Some(block) => {
+                let (invitation, claim) = self.facts.invitation()?;
+                Some(Ask::Hello {
+                    swarm: *block.id(),
+                    invitations: invitation.into_iter().collect(),
+                    proof: self.book.proof(self.facts.identity.did()),
+                    claims: claim.into_iter().collect(),
+                })
+            }
+            None => self.introduction(&did)?.map(Box::new).map(Ask::Join),
+        };
+        let (Some(ask), Ok(peer)) = (ask, did.peer_id()) else {
             return Ok(());
         };
-        let me = self.facts.identity.did();
-        let claim = match (&known.secret, &known.invitation) {
-            (Some(secret), Some(invitation)) => Some(claim(secret, invitation, me)?),
-            _ => None,
-        };
-        let request = wire::request(&Ask::Hello {
-            swarm: *known.block.id(),
-            invitations: known.invitation.iter().cloned().collect(),
-            proof: self.book.proof(me),
-            claims: claim.into_iter().collect(),
-        })?;
+        let request = wire::request(&ask)?;
         let (swarm, commands) = (self.swarm.clone(), self.commands.clone());
         pagi_api::spawn(async move {
             let answer = match swarm.request(&peer, request, ANSWER_TIME).await {
@@ -105,9 +156,13 @@ impl Keeper {
             return;
         }
         self.neighbours.listens();
-        if guest.digest.take().is_some_and(|theirs| theirs != digest)
-            && let Ok(peer) = did.peer_id()
-        {
+        let is_new = !std::mem::replace(&mut guest.was_member, true);
+        let differs = guest.digest.take().is_some_and(|theirs| theirs != digest);
+        let Ok(peer) = did.peer_id() else { return };
+        if is_new {
+            self.report(GateEvent::Admitted(peer.clone()));
+        }
+        if differs {
             let (swarm, commands) = (self.swarm.clone(), self.commands.clone());
             pagi_api::spawn(async move { pull(&swarm, &commands, &peer).await });
         }
@@ -127,15 +182,14 @@ impl Keeper {
         self.part(did, reason, told, Duration::from_millis(ban_ms));
     }
 
-    /// Expels a member.
-    pub(super) async fn put_out(&mut self, did: &Did, reason: &Refusal) {
-        let text = reason.to_string();
+    /// Expels a member, and bans it for `ban_ms` milliseconds.
+    pub(super) async fn put_out(&mut self, did: &Did, reason: &str, ban_ms: u64) {
         self.pending.leaving(did, now_ms());
-        self.refused.note(did, &text, now_ms());
+        self.refused.note(did, reason, now_ms());
         tracing::warn!(%did, %reason, "put out of the swarm");
-        self.audit("put_out", "done", did, json!({"reason": text}))
+        self.audit("put_out", "done", did, json!({"reason": reason}))
             .await;
-        self.part(did, &text, false, Duration::from_millis(LONGEST_BAN_MS));
+        self.part(did, reason, false, Duration::from_millis(ban_ms));
         if let Ok(peer) = did.peer_id() {
             self.neighbours.gone(&peer).await;
         }

@@ -14,6 +14,7 @@ use pagi_swarm::{GossipMessage, Reply, Swarm};
 use tokio::sync::mpsc;
 
 use super::{ANSWER_TIME, Command, GateError, Keeper, MAX_PAGES, MAX_UNKNOWN, WHO_IS_MS};
+use crate::waiting::Progress;
 
 /// Maximum number of rejected admittances tolerated in one proof. Members can disagree on which admittance for a
 /// use of an invitation came first.
@@ -27,22 +28,31 @@ impl Keeper {
         reply: Reply,
     ) -> Result<(), GateError> {
         let answer = match ask {
+            // A stranger has no say in whether this node is in.
+            Ask::Refused { .. }
+                if self.gatekeeper.is_none()
+                    && !self.roster.members().contains(&did)
+                    && !self.is_asked(&did) =>
+            {
+                Answer::NoGate
+            }
             Ask::Refused { reason } => {
                 let reason = wire::cut(&reason);
                 tracing::warn!(%did, reason, "this node was not let in");
                 self.refused_by.note(&did, &reason, now_ms());
                 Answer::NoGate
             }
-            Ask::Hello { .. } if self.gatekeeper.is_none() => {
-                tracing::warn!(
-                    %did,
-                    "a node keeps a gate and this one has nothing to show: join with \
-                     `pagi swarm join` and an invitation of its swarm"
-                );
-                Answer::NoGate
-            }
+            Ask::Hello { .. } if self.gatekeeper.is_none() => Answer::NoGate,
             // The peer was just refused and has to reconnect.
-            Ask::Hello { .. } if self.pending.is_leaving(&did, now_ms()) => return Ok(()),
+            Ask::Hello { .. } | Ask::Join(_) if self.pending.is_leaving(&did, now_ms()) => {
+                return Ok(());
+            }
+            Ask::Invitation { name } => self.asked_for_invitation(&did, &name).await,
+            Ask::Join(_) if self.gatekeeper.is_some() => Answer::refused(&Refusal::NotInvited),
+            Ask::Join(join) => {
+                self.pending.arrived(did.clone(), now_ms());
+                self.introduced(&did, *join).await?
+            }
             Ask::Hello {
                 swarm,
                 invitations,
@@ -73,6 +83,12 @@ impl Keeper {
                     total: self.book.notices().len() as u64,
                 }
             }
+            Ask::WhoIs { did: node } if self.gatekeeper.is_none() => {
+                let proof = self.roster.proof(&did, &node).into_iter().map(Box::new);
+                let notices: Vec<Notice> = proof.map(Notice::Statement).collect();
+                let total = notices.len() as u64;
+                Answer::Notices { notices, total }
+            }
             Ask::WhoIs { did } => Answer::Proof {
                 proof: self.book.proof(&did),
             },
@@ -95,19 +111,15 @@ impl Keeper {
         present: GateInput,
         proof: Vec<Signed<Admittance>>,
     ) -> Result<Answer, GateError> {
-        let refused = |reason: Refusal| Answer::Refused {
-            reason: reason.to_string(),
-            remedy: (&reason).into(),
-        };
         if self.facts.block().is_none_or(|block| *block.id() != swarm) {
-            return Ok(refused(Refusal::WrongSwarm(swarm)));
+            return Ok(Answer::refused(&Refusal::WrongSwarm(swarm)));
         }
         let known = self.members.borrow().has(did);
         if !known {
             self.hear_proof(proof).await?;
         }
         Ok(match self.judge(present, None).await?.refused {
-            Some(reason) => refused(reason),
+            Some(reason) => Answer::refused(&reason),
             None => Answer::Welcome {
                 proof: self.book.proof(did),
                 digest: self.digest(),
@@ -123,10 +135,17 @@ impl Keeper {
         let Some(answer) = answer else {
             return Ok(()); // asked again as long as it is there
         };
-        self.pending.answered(&did);
+        if *answer != Answer::Pending {
+            self.pending.answered(&did);
+        }
         match *answer {
+            Answer::Pending => {
+                self.refused_by.clear(&did);
+                self.progressed(&did, Progress::Pending);
+            }
             Answer::Welcome { proof, digest } => {
                 self.refused_by.clear(&did);
+                self.welcomed_by(&did).await?;
                 self.hear_proof(proof).await?;
                 if let Some(guest) = self.pending.guest(&did) {
                     (guest.welcomed, guest.digest) = (true, Some(digest));
@@ -138,6 +157,9 @@ impl Keeper {
                 tracing::warn!(%did, reason, "this node was not let in");
                 self.refused_by.note_with(&did, &reason, remedy, now_ms());
             }
+            // A member may not know of this node yet. It presents itself once it does.
+            Answer::NoGate if self.members.borrow().inside.contains(&did) => {}
+            Answer::NoGate if self.gatekeeper.is_none() => self.dismiss(&did).await,
             Answer::NoGate if !self.members.borrow().has(&did) => {
                 self.send_away(&did, &Refusal::NotInvited.to_string(), false)
                     .await;
@@ -170,6 +192,18 @@ impl Keeper {
             return Ok(None);
         }
         let input = match notice.clone() {
+            Notice::Statement(signed) if self.gatekeeper.is_some() => {
+                return Ok(Some(Refusal::NoStanding(signed.author)));
+            }
+            Notice::Statement(signed) => {
+                let author = signed.author.clone();
+                if let Err(refusal) = self.roster.check(&signed) {
+                    return Ok(Some(refusal));
+                }
+                let forged = self.take_statements(vec![*signed]).await?.is_empty();
+                return Ok(forged.then_some(Refusal::Signature(author)));
+            }
+            _ if self.gatekeeper.is_none() => return Ok(Some(Refusal::Form)),
             Notice::Admittance(signed) => {
                 let author = signed.author.clone();
                 match signed.verify() {
@@ -191,7 +225,7 @@ impl Keeper {
     pub(super) async fn gossiped(&mut self, message: GossipMessage) -> Result<(), GateError> {
         let publisher = Did::from_peer_id(&message.author_peer);
         let inside = publisher.is_ok_and(|did| self.members.borrow().has(&did));
-        if self.gatekeeper.is_none() || !inside {
+        if !inside {
             message.verdict.ignore();
             return Ok(());
         }
@@ -230,8 +264,7 @@ impl Keeper {
             .retain(|_, asked| asked.saturating_add(WHO_IS_MS) > now);
         let forwarder_is_in =
             Did::from_peer_id(&forwarder).is_ok_and(|did| self.members.borrow().has(&did));
-        if self.gatekeeper.is_none()
-            || !forwarder_is_in
+        if !forwarder_is_in
             || self.unknown.contains_key(&author)
             || self.unknown.len() >= MAX_UNKNOWN
         {
@@ -246,9 +279,12 @@ impl Keeper {
             let Ok(bytes) = swarm.request(&forwarder, request, ANSWER_TIME).await else {
                 return;
             };
-            if let Ok(Answer::Proof { proof }) = from_dag_cbor(&bytes) {
-                let _ = commands.send(Command::Proof(proof)).await;
-            }
+            let command = match from_dag_cbor(&bytes) {
+                Ok(Answer::Proof { proof }) => Command::Proof(proof),
+                Ok(Answer::Notices { notices, .. }) => Command::Notices(notices),
+                _ => return,
+            };
+            let _ = commands.send(command).await;
         });
     }
 }

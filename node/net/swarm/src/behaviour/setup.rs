@@ -107,6 +107,7 @@ impl NodeBehaviour {
             peers: HashMap::new(),
             admission,
             gate: Gate::new(setup.gated),
+            ipfs_peers: setup.ipfs_peers,
             limiter,
             own_rate,
             far_peers: false,
@@ -147,7 +148,7 @@ fn protocols(keypair: &Keypair, setup: &Setup, known: Known) -> io::Result<Net> 
     let blocks = bitswap::Behaviour::new(
         setup.blocks_dir.clone(),
         limits.max_wants_per_peer,
-        gated,
+        gated && setup.public.is_none(),
         Arc::clone(&setup.counters),
     );
     let mut net = Net::new(keypair, names, limits, &setup.reach, gated, known, blocks)?;

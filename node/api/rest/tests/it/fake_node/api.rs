@@ -420,6 +420,11 @@ impl Node for FakeNode {
         })))
     }
 
+    async fn admit(&self, request: NewAdmission) -> Result<Admitted, ApiError> {
+        self.wrote("admit");
+        Ok(Admitted { did: request.node })
+    }
+
     async fn revoke(&self, request: NewRevocation) -> Result<Membership, ApiError> {
         self.wrote("revoke");
         Ok(Membership {
