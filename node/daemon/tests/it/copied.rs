@@ -24,7 +24,7 @@ async fn a_node_and_its_copy_notice_each_other_without_a_third_node() {
         until("the other to be noticed", async || {
             let status = one.get("/status").await;
             match status["copy_at"].as_str() {
-                Some(at) if other.ready.listen[0].starts_with(at) => Ok(()),
+                Some(at) if other.ready.listen.iter().any(|own| own.starts_with(at)) => Ok(()),
                 _ => Err(status.to_string()),
             }
         })
