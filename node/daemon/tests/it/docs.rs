@@ -167,6 +167,7 @@ every_command_runs! {
     guide_chat: "docs/guide/chat.md",
     guide_credentials: "docs/guide/credentials.md",
     guide_asking: "docs/guide/asking.md",
+    guide_disk: "docs/guide/disk.md",
     guide_files: "docs/guide/files.md",
     guide_memory: "docs/guide/memory.md",
     guide_messages: "docs/guide/messages.md",
