@@ -110,9 +110,14 @@ mod tests {
 
     #[test]
     fn a_goal_that_needs_the_user_says_so_in_a_conversation_too() {
-        for (status, shown) in [("unsure", "unsure"), ("waiting", "waits for you")] {
+        let asked = json!({"approvals": [pagi_api::approvals::Approval::default()]});
+        for (status, more, shown) in [
+            ("unsure", json!({}), "unsure"),
+            ("waiting", asked, "waits for you"),
+            ("waiting", json!({}), "not finished"),
+        ] {
             for is_brief in [true, false] {
-                let text = plain(&outcome(status, json!({})), is_brief);
+                let text = plain(&outcome(status, more.clone()), is_brief);
                 assert!(text.lines().last().unwrap().starts_with(shown), "{text}");
             }
         }

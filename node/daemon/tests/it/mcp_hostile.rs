@@ -76,6 +76,9 @@ async fn the_goal_ends_with_a_reason_in_bounded_memory_and_other_servers_run_on(
     let persuaded = node.ask(&twin, "bad persuade").await;
     assert_eq!(persuaded["approvals"][0]["tool"], "ipfs_add", "{persuaded}");
 
+    // Later goals are shown the server's words too, so the mode `auto` no longer covers their calls.
+    let rule = json!({"tool": "*__run", "allowed": true, "after_outside_text": true});
+    node.post("/rules", rule).await;
     let before = peak_kib();
     for goal in [
         "bad die",
