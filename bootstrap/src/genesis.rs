@@ -60,7 +60,7 @@ pub enum Admission {
     Open,
     /// Founders, and anyone with an invitation.
     Invited,
-    /// Those whom a member lets in: see [`SwarmBlock::of_inviter`].
+    /// Nodes that a member admits: see [`SwarmBlock::of_inviter`].
     Approved,
 }
 

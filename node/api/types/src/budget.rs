@@ -196,7 +196,7 @@ impl Budgets {
             return Err(NoBudget::Reserve);
         }
         let refusal = self.with(|ledger, now_ms| {
-            if ledger.fits(party, bytes, now_ms) {
+            if ledger.has_room(party, bytes, now_ms) {
                 ledger.add(party, signed(bytes), now_ms);
                 return None;
             }

@@ -13,7 +13,7 @@ pub struct Membership {
     /// The CID of its genesis; absent for a swarm that is a name alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// Who may join. Without a genesis: `approved` (those whom a member lets in) or `name` (anybody who uses the
+    /// Who may join. Without a genesis: `approved` (nodes that a member admits) or `name` (anybody who uses the
     /// name). With one: `invited` or `open`.
     pub admission: String,
     /// Whether talking to its nodes takes a pre-shared key.

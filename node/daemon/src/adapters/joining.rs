@@ -26,7 +26,7 @@ use uuid::Uuid;
 
 use super::{cannot, desktop};
 
-/// Whom the node lets in and whom it asks to join, by its settings. `network` is its own network's.
+/// Which nodes this one admits and which it asks to join, by its settings. `network` is its own network's.
 pub fn of(config: &Config, playbook: &Genesis, network: SwarmConfig) -> Result<Joining, CliError> {
     let node = &config.node;
     let hosts = node.bootstrap.iter().filter_map(|address| {

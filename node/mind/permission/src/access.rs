@@ -36,7 +36,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// The access of `caller`, to whom the owner has `opened` something; without a caller, the owner's.
+    /// The access of `caller`, with what the owner has `opened` to it; without a caller, the owner's.
     #[must_use]
     pub fn new(origin: Origin, caller: Option<CallerId>, opened: Opened) -> Self {
         let is_owner = opened.is_owner && matches!(origin, Origin::User | Origin::Schedule);

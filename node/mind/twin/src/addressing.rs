@@ -1,4 +1,4 @@
-//! Whom a tool call is for, and whether the user's words hold its arguments.
+//! The recipient of a tool call, and whether the user's words hold its arguments.
 
 use pagi_api::names::{NameLookup, NameQuestion};
 use pagi_permission::{Risk, Wanted};
@@ -52,7 +52,7 @@ impl Mind {
             if is_did(&name) {
                 continue;
             }
-            // Whom the user knows is private.
+            // The user's contacts are private.
             if trace.origin == pagi_api::approvals::Origin::Peer {
                 return Err(NameError::Unknown(name).into());
             }

@@ -65,7 +65,7 @@ pub(crate) struct Trace {
     pub(crate) attachments: Vec<Attachment>,
     /// The engine for this goal, even if the node's setting changes meanwhile.
     pub(crate) thinker: Engine,
-    /// For whom it runs, and with which tools and memories.
+    /// The caller that it runs for, and with which tools and memories.
     pub(crate) access: Access,
     pub(crate) origin: Origin,
     /// The watcher answers approvals.

@@ -56,7 +56,7 @@ impl Ledger {
 
     /// Whether `party` may store `bytes` more. It may hold no more than is left of the pool, so parties that use
     /// little are still served when heavy ones are not.
-    pub(super) fn fits(&self, party: &Party, bytes: u64, now_ms: u64) -> bool {
+    pub(super) fn has_room(&self, party: &Party, bytes: u64, now_ms: u64) -> bool {
         let rate = self.rates.of(party.kind);
         let pool = rate.saturating_mul(POOL);
         let used = |bucket: Option<&Bucket>, rate| bucket.map_or(0, |it| it.bytes(rate, now_ms));
@@ -123,7 +123,7 @@ mod tests {
     /// Stores records of `size` bytes until one does not fit; returns the bytes stored.
     fn fill(ledger: &mut Ledger, party: &Party, size: u64, now_ms: u64) -> u64 {
         let mut stored = 0;
-        while ledger.fits(party, size, now_ms) {
+        while ledger.has_room(party, size, now_ms) {
             ledger.add(party, size as i64, now_ms);
             stored += size;
         }
@@ -149,7 +149,7 @@ mod tests {
         let now_ms = HOUR_MS / 6;
         assert!(stored <= POOL * RATE * 7 / 6, "{stored}");
         assert!(ledger.parties.len() < 100 && ledger.refused.len() <= MAX_OVERRUNS);
-        assert!(ledger.fits(&Kind::Contact.named("friend"), RATE, now_ms));
+        assert!(ledger.has_room(&Kind::Contact.named("friend"), RATE, now_ms));
     }
 
     #[test]
@@ -158,6 +158,6 @@ mod tests {
         for heavy in 0..4 {
             fill(&mut ledger, &Kind::Peer.named(heavy), 100, 0);
         }
-        assert!(ledger.fits(&Kind::Peer.named("light"), RATE / 10, 0));
+        assert!(ledger.has_room(&Kind::Peer.named("light"), RATE / 10, 0));
     }
 }

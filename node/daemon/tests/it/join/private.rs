@@ -95,7 +95,7 @@ async fn another_users_node_waits_for_a_yes_and_then_is_in_for_good() {
     let host = homes[0].launch().bootstrap(&third).start().await;
     together(&[&host, &third]).await;
 
-    // Those whom a member let in go with it.
+    // The nodes that a member admitted are removed with it.
     let asker = of_user(&homes[1], 1).bootstrap(&host).start().await;
     together(&[&host, &asker, &third]).await;
     let revoked = homes[0].pagi(&["swarm", "revoke", &asker.ready.did]).await;
